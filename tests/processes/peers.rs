@@ -2,12 +2,16 @@
 //! cluster. `deploying/kubernetes` has the same nodes under the Helm chart.
 
 use crate::OUTBOARD;
+use crate::second_masters::Locks;
 use outboard_raft::SplitMix64;
-use outboard_tests::{CommandResult, Program, Redis, Reply, Running, free_addresses, temp_dir, wait_for, write_file};
+use outboard_tests::{
+    CommandResult, Program, Redis, Reply, Running, copy_folder, free_addresses, temp_dir, wait_for, write_file,
+};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 /// Machines that always start their node with the same line. Machine `n` has the node `db-n`.
@@ -22,17 +26,26 @@ struct Machines {
 impl Machines {
     /// The first node creates the cluster, because it starts once without peers.
     fn with_cluster(count: usize) -> Machines {
+        let mut machines = Machines::new(count);
+        (1..count).for_each(|n| machines.start(n));
+        (1..count).for_each(|n| machines.wait_for_log(n, "no peer belongs to a cluster yet"));
+        machines.found();
+        machines.wait_for_voters(count);
+        machines
+    }
+
+    fn new(count: usize) -> Machines {
         let folder = temp_dir();
         let ports = free_addresses(3 * (count + 1)).chunks(3).map(<[_]>::to_vec).collect();
-        let mut machines =
+        let machines =
             Machines { nodes: BTreeMap::new(), ports, program: Program::new(OUTBOARD, folder.path()), folder };
         write_file(machines.path("join"), "the secret of the nodes, which is long enough\r\n");
         write_file(machines.path("admin"), "the secret of the Jobs, which is long enough");
-        (1..count).for_each(|n| machines.start(n));
-        (1..count).for_each(|n| machines.wait_for_log(n, "no peer belongs to a cluster yet"));
-        machines.nodes.insert(0, machines.spawn(0, &["--name", "db-0", "--join-secret", &machines.path("join")]));
-        machines.wait_for_voters(count);
         machines
+    }
+
+    fn found(&mut self) {
+        self.nodes.insert(0, self.spawn(0, &["--name", "db-0", "--join-secret", &self.path("join")]));
     }
 
     fn path(&self, name: &str) -> String {
@@ -78,17 +91,34 @@ impl Machines {
         fs::remove_dir_all(self.dir(n)).expect("the directory exists");
     }
 
+    /// Takes a snapshot of a machine, which runs on afterwards. Returns `None` if it has no node yet.
+    fn take_copy(&mut self, n: usize, number: usize) -> Option<PathBuf> {
+        self.nodes.remove(&n);
+        let copy = self.dir(n).join("node.toml").exists().then(|| PathBuf::from(self.path(&format!("copy-{number}"))));
+        copy.iter().for_each(|copy| copy_folder(&self.dir(n), copy));
+        self.start(n);
+        copy
+    }
+
+    /// Without the admin secret, a removed node does not wait for an order to join again.
+    fn start_without_jobs(&mut self, n: usize) {
+        let (name, peers, join) = (format!("db-{n}"), self.peers(), self.path("join"));
+        self.nodes.insert(n, self.spawn(n, &["--name", &name, "--peers", &peers, "--join-secret", &join]));
+    }
+
     fn run(&self, line: &str) -> CommandResult {
         let endpoints: Vec<String> = self.nodes.keys().map(|n| self.ports[*n][0].to_string()).collect();
         self.program.run(line.split(' ').chain(["-e", &endpoints.join(",")]))
     }
 
     fn wait_for_voters(&self, count: usize) {
-        wait_for("healthy voters", || {
-            let status = self.run("status -o json --timeout 5s");
-            let nodes = (status.code == Some(0)).then(|| status.document())?["nodes"].as_array()?.clone();
-            (nodes.len() == count && nodes.iter().all(|node| node["voter"] == true)).then_some(())
-        });
+        wait_for("healthy voters", || self.has_voters(count).then_some(()));
+    }
+
+    fn has_voters(&self, count: usize) -> bool {
+        let status = self.run("status -o json --timeout 5s");
+        let nodes = (status.code == Some(0)).then(|| status.document()["nodes"].as_array().cloned()).flatten();
+        nodes.is_some_and(|nodes| nodes.len() == count && nodes.iter().all(|node| node["voter"] == true))
     }
 
     fn wait_for_log(&self, n: usize, text: &str) {
@@ -150,6 +180,65 @@ fn survives_random_losses(seed: u64, count: usize) {
     let waiting = machines.nodes.remove(&0).expect("it runs");
     waiting.signal("TERM");
     waiting.finish().ok();
+}
+
+/// Copies are taken while the cluster grows from one node, and around each later fault. Each round
+/// returns a machine from one of its copies, or takes its disk. Clients compete for locks meanwhile.
+fn survives_old_copies(seed: u64, count: usize, rounds: usize) {
+    let (mut machines, mut random) = (Machines::new(count), SplitMix64::new(seed));
+    let mut pick = |below: usize| random.below(below as u64) as usize;
+    let mut copies: Vec<(usize, PathBuf)> = Vec::new();
+    let copy = |machines: &mut Machines, copies: &mut Vec<_>, n| {
+        copies.extend(machines.take_copy(n, copies.len()).map(|copy| (n, copy)));
+    };
+
+    machines.found();
+    machines.wait_for_voters(1);
+    for n in 1..count {
+        copy(&mut machines, &mut copies, 0);
+        machines.start(n);
+        std::thread::sleep(Duration::from_millis(pick(3_000) as u64));
+        copy(&mut machines, &mut copies, pick(n + 1));
+    }
+    machines.wait_for_voters(count);
+
+    let locks = Arc::new(Locks::default());
+    let clients: Vec<_> = (0..count).map(|n| locks.clone().compete(machines.ports[n][2])).collect();
+    for round in 0..rounds {
+        locks.wait_for_more();
+        // The first copy is that of the only voter. It returns as a member, and again after its replacement.
+        let (n, old) = copies[if round < 3 { 0 } else { pick(copies.len()) }].clone();
+        machines.lose_disk(n);
+        if round != 1 && (round < 3 || pick(4) > 0) {
+            copy_folder(&old, &machines.dir(n));
+        }
+        machines.start_without_jobs(n);
+
+        // A service manager starts a node again that has learnt of its removal.
+        wait_for("the machine to be a healthy voter", || {
+            if !machines.nodes.get_mut(&n).is_some_and(Running::is_running) {
+                machines.start_without_jobs(n);
+            }
+            machines.has_voters(count).then_some(())
+        });
+        copy(&mut machines, &mut copies, pick(count));
+        machines.wait_for_voters(count);
+    }
+
+    let held = locks.finish(clients);
+    for (n, lock) in (0..count).cycle().zip(held) {
+        assert_eq!(machines.redis(n, &["EXISTS", &format!("lock:{lock}")]), Reply::Integer(1), "seed {seed}");
+    }
+}
+
+#[test]
+fn old_copies_of_three_nodes_rejoin_and_grant_no_lock_twice() {
+    survives_old_copies(1, 3, 4);
+}
+
+#[test]
+fn old_copies_rejoin_and_grant_no_lock_twice_with_many_seeds() {
+    (2..5).for_each(|seed| survives_old_copies(seed, 3 + 2 * (seed as usize % 2), 8));
 }
 
 #[test]

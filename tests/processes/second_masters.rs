@@ -67,14 +67,14 @@ fn wait_for_log(node: &Running, text: &str) {
 
 /// One client for each address. All try to take the newest lock and the first, and none is released.
 #[derive(Default)]
-struct Locks {
+pub(crate) struct Locks {
     next: AtomicU64,
     held: Mutex<BTreeSet<u64>>,
     is_over: AtomicBool,
 }
 
 impl Locks {
-    fn compete(self: Arc<Locks>, address: SocketAddr) -> JoinHandle<()> {
+    pub(crate) fn compete(self: Arc<Locks>, address: SocketAddr) -> JoinHandle<()> {
         let take = |locks: &Locks, redis: &mut Redis, number: u64| {
             let reply = redis.try_call(["SET", &format!("lock:{number}"), "mine", "NX"]).ok()?;
             let is_first = reply != Reply::ok() || locks.held.lock().expect("no client has failed").insert(number);
@@ -92,7 +92,14 @@ impl Locks {
         })
     }
 
-    fn wait_for_more(&self) {
+    /// Ends the clients, and returns the locks that they hold.
+    pub(crate) fn finish(&self, clients: Vec<JoinHandle<()>>) -> BTreeSet<u64> {
+        self.is_over.store(true, Relaxed);
+        clients.into_iter().for_each(|client| client.join().expect("no lock was granted twice"));
+        self.held.lock().expect("no client has failed").clone()
+    }
+
+    pub(crate) fn wait_for_more(&self) {
         let wanted = self.next.load(Relaxed) + 10;
         wait_for("more locks", || (self.next.load(Relaxed) >= wanted).then_some(()));
     }
@@ -139,9 +146,7 @@ fn each_node_in_turn_loses_its_disk_and_is_replaced_and_no_lock_is_granted_twice
         machines.wait_for_three_voters();
         locks.wait_for_more();
     }
-    locks.is_over.store(true, Relaxed);
-    clients.into_iter().for_each(|client| client.join().expect("no lock was granted twice"));
-    let held = locks.held.lock().expect("no client has failed").clone();
+    let held = locks.finish(clients);
     let mut redis = Redis::connect(machines.redis[0]).expect("the node serves");
     assert!(held.iter().all(|number| redis.call(["EXISTS", &format!("lock:{number}")]) == Reply::Integer(1)));
 

@@ -83,6 +83,13 @@ impl Cluster {
         Cluster::create_at(program, listen_addresses, Some(proxy)).with_default_election_timeout()
     }
 
+    /// Like [`Cluster::create`], behind a proxy that has room for `room` nodes that join later.
+    pub fn create_with_room(program: &str, count: usize, room: usize) -> Cluster {
+        let listen_addresses = free_addresses(count + room);
+        let proxy = Proxy::start(listen_addresses.clone());
+        Cluster::create_at(program, listen_addresses[..count].to_vec(), Some(proxy))
+    }
+
     fn create_at(program: &str, listen_addresses: Vec<SocketAddr>, proxy: Option<Proxy>) -> Cluster {
         assert!(!listen_addresses.is_empty(), "there are no free ports");
         let folder = TestFolder::create();
@@ -179,7 +186,10 @@ impl Cluster {
     /// Chooses the address and the directory of a node that has yet to join, and returns its number.
     pub fn add_vacant_node(&mut self) -> usize {
         let n = self.nodes.len() + 1;
-        self.nodes.push(Node::new(n, free_addresses(1)[0], self.folder.path()));
+        let proxied = self.proxy.as_ref().and_then(|proxy| Some((proxy.listen_address(n)?, proxy.proxy_address(n))));
+        let address = proxied.map_or_else(|| free_addresses(1)[0], |(_, address)| address);
+        let listen = proxied.map(|(listen, _)| listen);
+        self.nodes.push(Node { listen, ..Node::new(n, address, self.folder.path()) });
         n
     }
 

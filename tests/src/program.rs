@@ -61,6 +61,7 @@ impl Program {
             }
         }
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config")).env("TMPDIR", &self.home);
+        command.env_remove("XDG_STATE_HOME");
         command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT).envs(self.variables.clone());
         command
     }

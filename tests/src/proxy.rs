@@ -15,6 +15,7 @@ use outboard_sim::random::Random;
 use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -41,6 +42,8 @@ pub struct LinkConditions {
     pub late_percent: u32,
     /// Maximum delay.
     pub late: Duration,
+    /// The time that every datagram takes.
+    pub delay: Duration,
 }
 
 /// The proxy for nodes 1, 2 and so on.
@@ -57,6 +60,8 @@ struct Fabric {
     nodes: Vec<SocketAddr>,
     /// Conditions by sender and receiver, row by row.
     links: Mutex<Vec<LinkConditions>>,
+    /// The bytes that were sent, in the same order.
+    bytes: Vec<AtomicU64>,
     random: Mutex<Random>,
 }
 
@@ -66,7 +71,8 @@ impl Proxy {
         let sockets: Vec<std::net::UdpSocket> = nodes.iter().map(|_| bound()).collect();
         let addresses = sockets.iter().map(|socket| socket.local_addr().expect("the socket is bound")).collect();
         let links = Mutex::new(vec![LinkConditions::default(); (nodes.len() + 1).pow(2)]);
-        let fabric = Arc::new(Fabric { nodes, links, random: Mutex::new(Random::new(1)) });
+        let bytes = (0..(nodes.len() + 1).pow(2)).map(|_| AtomicU64::new(0)).collect();
+        let fabric = Arc::new(Fabric { nodes, links, bytes, random: Mutex::new(Random::new(1)) });
         let (stop, stopped) = oneshot::channel();
         let shared = Arc::clone(&fabric);
         let thread = std::thread::spawn(move || {
@@ -86,6 +92,16 @@ impl Proxy {
     /// Returns the address under which others reach a node.
     pub fn proxy_address(&self, node: usize) -> SocketAddr {
         self.addresses[node - 1]
+    }
+
+    /// Returns the address on which a node listens, if the proxy has a node with this number.
+    pub fn listen_address(&self, node: usize) -> Option<SocketAddr> {
+        self.fabric.nodes.get(node - 1).copied()
+    }
+
+    /// Returns how many bytes one node has sent to another.
+    pub fn bytes_sent(&self, from: usize, to: usize) -> u64 {
+        self.fabric.bytes[self.fabric.index(from, to)].load(Relaxed)
     }
 
     /// Sets the conditions from one node to another; 0 stands for all senders that are not nodes.
@@ -139,10 +155,11 @@ impl Fabric {
                 Duration::ZERO
             }
         };
-        (0..copies).map(|_| late()).collect()
+        (0..copies).map(|_| conditions.delay + late()).collect()
     }
 
     fn forward(&self, from: usize, to: usize, bytes: &[u8], send: impl Fn(&[u8]) + Clone + Send + 'static) {
+        self.bytes[self.index(from, to)].fetch_add(bytes.len() as u64, Relaxed);
         for late in self.delays(from, to) {
             if late.is_zero() {
                 send(bytes);

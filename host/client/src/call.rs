@@ -221,6 +221,7 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::EngineChanges(_) => "a list of engine changes",
         Response::Archives(_) => "a list of archives",
         Response::Queues(_) => "the state of the queues",
+        Response::Standby(_) => "a report on the standbys",
         Response::Conditions(_) => "the conditions of nodes",
         Response::Taken { .. } | Response::TakenAll { .. } => "a reply for another node",
         Response::EngineModules(_) => "a list of modules",

@@ -93,6 +93,7 @@ mod retry;
 mod retry_decision;
 mod route;
 mod sessions;
+mod standby;
 mod tables;
 mod time;
 mod timers;

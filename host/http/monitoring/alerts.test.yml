@@ -263,6 +263,22 @@ tests:
               description: 'Each cluster accepts writes of its own. See outboard explain OB6006.'
   - interval: 1m
     input_series:
+      - series: 'outboard_standbys{job="outboard", instance="n1"}'
+        values: '3x60'
+      - series: 'outboard_standby_lag_seconds{job="outboard", instance="n1"}'
+        values: '0.1x20 45x20 stale'
+    alert_rule_test:
+      - { eval_time: 15m, alertname: OutboardStandbyBehind, exp_alerts: [] }
+      - eval_time: 30m
+        alertname: OutboardStandbyBehind
+        exp_alerts: &standby_behind
+          - exp_labels: { severity: warning, job: outboard }
+            exp_annotations:
+              summary: 'The standby of outboard lacks writes'
+              description: 'The loss of the region would lose more than 10 seconds. outboard status shows how much.'
+      - { eval_time: 55m, alertname: OutboardStandbyBehind, exp_alerts: *standby_behind }
+  - interval: 1m
+    input_series:
       - series: 'outboard_keys{job="outboard", instance="n1", db="0"}'
         values: '5000x25 3x35'
     alert_rule_test:

@@ -67,6 +67,11 @@ fn node(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     page.gauge("outboard_members", "Members of the cluster.")
         .with(&[("kind", "voter")], report.voters as f64)
         .with(&[("kind", "learner")], report.learners as f64);
+    page.gauge("outboard_standbys", "Learners that are standbys.").value(report.standby.standbys().count() as f64);
+    if let Some(lag_ms) = report.standby.lag_ms() {
+        page.gauge("outboard_standby_lag_seconds", "The time whose writes a promotion of the standby would lose.")
+            .value(seconds(lag_ms));
+    }
     page.gauge("outboard_connected_peers", "Other nodes that the node is connected to.")
         .value(report.connected_peers as f64);
     page.gauge("outboard_suspended", "Whether the node has lost data, so that its acknowledgements do not count.")

@@ -179,6 +179,7 @@ fn byte_of(purpose: TokenPurpose) -> u8 {
     match purpose {
         TokenPurpose::Node(NodeRole::Voter) => 1,
         TokenPurpose::Node(NodeRole::Learner) => 2,
+        TokenPurpose::Node(NodeRole::Standby) => 3,
         TokenPurpose::Client(Role::Reader) => 16,
         TokenPurpose::Client(Role::Writer) => 17,
         TokenPurpose::Client(Role::Operator) => 18,

@@ -41,6 +41,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// Time after which an unreachable peer is worth a warning. Nodes that are started together do not
 /// become ready at the same moment.
 const UNREACHABLE_WARN_AFTER: Duration = Duration::from_secs(5);
+/// Interval at which a link checks whether its peer answers.
+const SILENCE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Time that a connection with a failed stream has to report its cause.
 const CLOSE_REASON_TIMEOUT: Duration = Duration::from_millis(100);
 /// Duration from which a connection counts as successful and resets the backoff. Without this, a
@@ -95,13 +97,13 @@ async fn keep_connected(shared: &Shared, link: &Link) {
                 shared.closed_ports.remove(address);
                 link.up(&connection);
                 shared.send_event(NetEvent::PeerUp(link.node)).await;
-                let test_probe = async {
+                let watch = async {
                     link.test_probe().await;
-                    std::future::pending().await
+                    knock_while_silent(shared, link.node, &connection).await
                 };
                 let end = tokio::select! {
                     end = write_lanes(shared, link, &connection, lanes) => end,
-                    never = test_probe => never,
+                    never = watch => never,
                 };
                 drop(guard);
                 link.down(&shared.counters);
@@ -132,6 +134,32 @@ async fn keep_connected(shared: &Shared, link: &Link) {
             () = tokio::time::sleep(backoff.next()) => {}
             () = link.redial_requested() => {}
             () = shared.wait_closing() => return,
+        }
+    }
+}
+
+/// Calls the address of a peer again whenever it leaves packets unanswered.
+///
+/// An old copy of another node may have taken the address. It cannot reset this connection, and would
+/// elect itself before the connection times out. The call fails there, and the copy calls back.
+async fn knock_while_silent(shared: &Shared, peer: NodeId, connection: &Connection) -> ! {
+    let datagrams = || (connection.stats().udp_tx.datagrams, connection.stats().udp_rx.datagrams);
+    let mut before = datagrams();
+    let mut unanswered_since = None;
+    loop {
+        tokio::time::sleep(SILENCE_CHECK_INTERVAL).await;
+        let (sent, received) = datagrams();
+        if received > before.1 {
+            unanswered_since = None;
+        } else if sent > before.0 {
+            unanswered_since.get_or_insert_with(Instant::now);
+        }
+        before = (sent, received);
+
+        if unanswered_since.is_some_and(|since| since.elapsed() >= SILENCE_CHECK_INTERVAL.max(3 * connection.rtt())) {
+            // Only the other side learns something from the outcome.
+            drop(call(shared, connection.remote_address(), &node_server_name(shared.cluster, peer)).await);
+            unanswered_since = None;
         }
     }
 }
@@ -174,12 +202,17 @@ async fn dial(shared: &Shared, link: &Link, address: SocketAddr) -> Result<Diall
     }
 }
 
-/// Returns the node of this cluster that proves its identity at an address. It is asked as by a
-/// client, because a second connection of a peer would replace the first.
+/// Returns the node of this cluster that proves its identity at an address.
 pub(crate) async fn identify(shared: &Shared, address: SocketAddr) -> Result<NodeId, NetError> {
+    call(shared, address, &cluster_server_name(shared.cluster)).await
+}
+
+/// Makes a handshake with the node of this name, as a client, because a second connection of a peer
+/// would replace the first.
+async fn call(shared: &Shared, address: SocketAddr, name: &str) -> Result<NodeId, NetError> {
     let connecting = shared
         .endpoint
-        .connect_with(shared.config_as_client()?, address, &cluster_server_name(shared.cluster))
+        .connect_with(shared.config_as_client()?, address, name)
         .map_err(|error| NetError::lost(format!("cannot connect to {address}: {error}")))?;
     let connected = timeout(DIAL_TIMEOUT, connecting).await.unwrap_or(Err(quinn::ConnectionError::TimedOut));
     let connection = connected.map_err(|error| connect_error(address, DIAL_TIMEOUT, &error))?;

@@ -68,6 +68,7 @@ mod arrivals;
 mod bulk;
 mod client;
 mod clients;
+mod contacts;
 mod counters;
 mod deprecated;
 mod dial;

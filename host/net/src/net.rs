@@ -133,6 +133,17 @@ impl Net {
         self.shared.reception.rivals.subscribe()
     }
 
+    /// Adds an address at which a member may listen to those that [`Net::next_contact`] returns.
+    pub fn add_contact(&self, address: SocketAddr) {
+        self.shared.contacts.add(address);
+    }
+
+    /// Waits for an address at which a member may listen that this node does not know, such as that of a
+    /// caller that has expected another node here. It is safe to cancel this.
+    pub async fn next_contact(&self) -> SocketAddr {
+        self.shared.contacts.next().await
+    }
+
     /// Sets the names by which the log calls the peers.
     pub fn set_names(&self, names: BTreeMap<NodeId, String>) {
         self.shared.set_names(names);

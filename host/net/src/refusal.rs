@@ -38,10 +38,14 @@ pub(crate) enum CloseCode {
     Unused,
     /// The cluster was recovered without the peer.
     Recovered,
+    /// The cluster has a later incarnation, of which the peer is still a member.
+    Superseded,
+    /// The peer belongs to a later incarnation of the cluster.
+    Outdated,
 }
 
 impl CloseCode {
-    const ALL: [CloseCode; 14] = [
+    const ALL: [CloseCode; 16] = [
         CloseCode::Done,
         CloseCode::Stopping,
         CloseCode::Replaced,
@@ -56,6 +60,8 @@ impl CloseCode {
         CloseCode::TimedOut,
         CloseCode::Unused,
         CloseCode::Recovered,
+        CloseCode::Superseded,
+        CloseCode::Outdated,
     ];
 
     fn text(self) -> &'static str {
@@ -74,6 +80,8 @@ impl CloseCode {
             CloseCode::TimedOut => "the peer sent no data before the timeout",
             CloseCode::Unused => "there are too many connections, and this one was idle for longest",
             CloseCode::Recovered => "the cluster was recovered without this node, which must not run again",
+            CloseCode::Superseded => "a promoted standby has taken the place of this node's cluster",
+            CloseCode::Outdated => "the peer has not rejoined since the promotion of the standby",
         }
     }
 
@@ -86,7 +94,7 @@ impl CloseCode {
             CloseCode::NoCertificate => Some(RejectReason::NoCertificate),
             CloseCode::Revoked => Some(RejectReason::Revoked),
             CloseCode::Removed => Some(RejectReason::Removed),
-            CloseCode::Recovered => Some(RejectReason::Protocol),
+            CloseCode::Recovered | CloseCode::Superseded | CloseCode::Outdated => Some(RejectReason::Protocol),
             CloseCode::Done
             | CloseCode::Stopping
             | CloseCode::Replaced
@@ -186,7 +194,7 @@ impl fmt::Display for RejectReason {
         f.write_str(match self {
             RejectReason::Protocol => {
                 "the two sides have no protocol in common: they run different versions, or the cluster was recovered \
-                 without one of them"
+                 or promoted without one of them"
             }
             RejectReason::Foreign => "the certificate belongs to another cluster, or its authority was replaced",
             RejectReason::NoCertificate => CloseCode::NoCertificate.text(),

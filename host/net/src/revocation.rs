@@ -102,6 +102,11 @@ impl ConnectionRegistry {
         out.collect()
     }
 
+    /// Whether this node is listed as removed.
+    pub(crate) fn is_removed(&self, node: NodeId) -> bool {
+        self.access.borrow().is_removed(node)
+    }
+
     /// Waits until this node is not listed as removed.
     pub(crate) async fn wait_not_removed(&self, node: NodeId) {
         let mut access = self.access.subscribe();

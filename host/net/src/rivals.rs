@@ -14,4 +14,6 @@ pub struct Rivals {
     /// The peers that say that the cluster was recovered without this node. Their certificates are
     /// verified.
     pub survivors: BTreeSet<NodeId>,
+    /// Whether a verified peer belongs to a later incarnation, and counts this node as a member.
+    pub is_superseded: bool,
 }

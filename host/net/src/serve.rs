@@ -153,6 +153,9 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
         Ok(Ok(connection)) => connection,
         Ok(Err(error)) => {
             let (cause, by_them) = CloseCause::of(&error);
+            if by_them && cause == CloseCause::Refused(RejectReason::WrongCertificate) {
+                shared.contacts.add(address);
+            }
             let by_them = by_them && cause != CloseCause::BrokenOff;
             let cause =
                 if by_them { CloseCause::Other(format!("the other side rejected this node: {cause}")) } else { cause };
@@ -183,11 +186,17 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
                 Err(reason) => reject(&shared, &connection, reason),
             }
         }
-        (Principal::Node(_), Purpose::EarlierPeer) => {
+        (&Principal::Node(node), Purpose::EarlierPeer) => {
             refuse(&shared, Actor::UNKNOWN, address, &CloseCause::Refused(RejectReason::Protocol));
-            CloseCode::Recovered.close(&connection, None);
+            let code = if shared.registry.is_removed(node) { CloseCode::Recovered } else { CloseCode::Superseded };
+            code.close(&connection, None);
         }
-        (Principal::Node(_) | Principal::Client { .. }, Purpose::Peer | Purpose::EarlierPeer) => {
+        (&Principal::Node(node), Purpose::LaterPeer) if !shared.registry.is_removed(node) => {
+            refuse(&shared, Actor::UNKNOWN, address, &CloseCause::Refused(RejectReason::Protocol));
+            shared.record_superseded();
+            CloseCode::Outdated.close(&connection, None);
+        }
+        (Principal::Node(_) | Principal::Client { .. }, Purpose::Peer | Purpose::EarlierPeer | Purpose::LaterPeer) => {
             reject(&shared, &connection, RejectReason::Role)
         }
         (_, Purpose::Client) => {
@@ -210,6 +219,8 @@ enum Purpose {
     Peer,
     /// A peer of an earlier incarnation of the cluster.
     EarlierPeer,
+    /// A peer of a later one.
+    LaterPeer,
     Client,
     Join,
 }
@@ -225,6 +236,9 @@ fn identify(
         tls::ALPN_CLIENT => Purpose::Client,
         tls::ALPN_JOIN => Purpose::Join,
         protocol if protocol == shared.peer_protocol => Purpose::Peer,
+        protocol if tls::later_peer_protocols(shared.reception.incarnation).any(|it| it == protocol) => {
+            Purpose::LaterPeer
+        }
         // TLS accepts no other protocols.
         _ => Purpose::EarlierPeer,
     };

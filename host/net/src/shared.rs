@@ -13,6 +13,7 @@ use quinn::{ClientConfig, Connection, ConnectionError, Endpoint, ServerConfig};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::clients::Clients;
+use crate::contacts::Contacts;
 use crate::counters::AtomicCounters;
 use crate::driver::NodeRuntime;
 use crate::error::NetError;
@@ -44,6 +45,7 @@ pub(crate) struct Shared {
     time: TimeSource,
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) removal_reports: watch::Sender<BTreeMap<NodeId, RejectReason>>,
+    pub(crate) contacts: Contacts,
     pub(crate) joins: Option<mpsc::Sender<JoinRequest>>,
     pub(crate) audit: Arc<Notes>,
     /// Joining connections that have not sent their request yet.
@@ -108,6 +110,7 @@ impl Shared {
             peer_protocol,
             registry: ConnectionRegistry::new(),
             removal_reports: watch::Sender::default(),
+            contacts: Contacts::default(),
             joins,
             audit,
             idle_joins: EvictingSlots::new(limits.idle_joins_max),
@@ -173,10 +176,18 @@ impl Shared {
         if CloseCode::Recovered.has_ended(error) {
             self.reception.rivals.send_if_modified(|rivals| rivals.survivors.insert(by));
         }
+        if CloseCode::Superseded.has_ended(error) {
+            self.record_superseded();
+        }
         let Some(cause) = CloseCause::peer_reject_reason(error).filter(|cause| cause.is_permanent()) else { return };
         if self.removal_reports.send_if_modified(|reports| reports.insert(by, cause) != Some(cause)) {
             tracing::error!(peer = %self.name_of(by), "{cause}");
         }
+    }
+
+    /// Records that a later incarnation of the cluster counts this node as a member.
+    pub(crate) fn record_superseded(&self) {
+        self.reception.rivals.send_if_modified(|rivals| !std::mem::replace(&mut rivals.is_superseded, true));
     }
 
     /// Called when a peer has accepted a connection. Deletes its earlier report that this node was

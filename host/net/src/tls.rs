@@ -54,6 +54,8 @@ const ALPN_DISCOVERY: &[u8] = b"outboard-discovery/1";
 
 /// Maximum number of earlier incarnations whose nodes learn that the cluster was recovered.
 const EARLIER_INCARNATIONS_MAX: usize = 64;
+/// Maximum number of later incarnations from whose calls a node learns that it was left behind.
+const LATER_INCARNATIONS_MAX: u64 = 8;
 
 /// Returns the protocol name for nodes of one incarnation of the cluster. A node exchanges frames
 /// only with those of its own incarnation. That is 0 until the cluster is recovered from the loss
@@ -63,6 +65,11 @@ pub(crate) fn peer_protocol(incarnation: u64) -> Vec<u8> {
         0 => ALPN_PEER.into(),
         incarnation => format!("{ALPN_PEER}.{incarnation}").into_bytes(),
     }
+}
+
+/// Returns the protocol names of the incarnations after this one.
+pub(crate) fn later_peer_protocols(incarnation: u64) -> impl Iterator<Item = Vec<u8>> {
+    (1..=LATER_INCARNATIONS_MAX).map(move |ahead| peer_protocol(incarnation + ahead))
 }
 
 /// What a node accepts, whichever credentials it has.
@@ -90,9 +97,9 @@ pub(crate) fn server_config(
             .map_err(not_tls)?
             .with_client_cert_verifier(Arc::new(WithoutIntermediates(verifier)))
             .with_cert_resolver(shown);
-    // A node of an earlier incarnation completes the handshake, so that it can trust the refusal.
+    // A node of another incarnation completes the handshake, so that the earlier one can trust what it learns.
     let peers = (0..=incarnation).rev().take(1 + EARLIER_INCARNATIONS_MAX).map(peer_protocol);
-    config.alpn_protocols = peers.chain([ALPN_CLIENT.to_vec()]).collect();
+    config.alpn_protocols = peers.chain(later_peer_protocols(incarnation)).chain([ALPN_CLIENT.to_vec()]).collect();
     if accepts_joins {
         config.alpn_protocols.push(ALPN_JOIN.to_vec());
     }

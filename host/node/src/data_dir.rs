@@ -23,6 +23,10 @@
 //! DIR/listen       the address on which the node has last listened, if it was given one
 //! DIR/moving       exists until the cluster has confirmed a new address
 //! DIR/recover      exists until the node has recovered its cluster on an order (`recovery_due.rs`)
+//! DIR/order.toml   exists until the node has got another history (`order.rs`)
+//! DIR/superseded   exists while a promoted standby has the place of this node's cluster
+//! DIR/outdated-INDEX.backup
+//!                  the data that the node has given up for that of its cluster (`orders.rs`)
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
@@ -47,7 +51,7 @@
 //! - `format` is 2, or 1 in an older directory. It rises to 3 when the directory of the first
 //!   release is migrated.
 //! - `address` is the address that this node has last told the cluster (`addresses.rs`).
-//! - `incarnation` counts how often the cluster was recovered by hand.
+//! - `incarnation` counts how often the cluster was recovered by hand, or its standby was promoted.
 //! - `begun` is set at the first start, once the log exists. If the log is missing later, it was
 //!   lost, whatever the tables contain. The node's acknowledgements then do not count until peers
 //!   have restored the data.
@@ -67,6 +71,7 @@ pub(crate) mod last_backup;
 pub(crate) mod last_calls;
 pub(crate) mod last_voters;
 pub(crate) mod leftovers;
+pub(crate) mod order;
 pub(crate) mod private_folder;
 pub(crate) mod read_lease;
 pub(crate) mod recovery_due;

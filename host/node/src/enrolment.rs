@@ -13,9 +13,9 @@
 //! can therefore also enrol and renew, and it does not lose this ability with a single node. The
 //! key determines who belongs to the cluster. It gives a voter no additional power, because a voter
 //! already has all data and takes part in every decision. Learners get the key only if they are
-//! about to become voters. A node without the key asks one that has it, over a mutually
-//! authenticated connection. If a cluster was created with the key kept offline, no node signs, and
-//! joins and renewals fail with that reason.
+//! about to become voters, or are standbys, which must be able to go on alone. A node without the key
+//! asks one that has it, over a mutually authenticated connection. If a cluster was created with the key
+//! kept offline, no node signs, and joins and renewals fail with that reason.
 //!
 //! A node that was demoted or removed deletes its copy, but only once another node is known to have
 //! one, so the last copy is never deleted automatically. If a copy of the key may have leaked,

@@ -25,6 +25,7 @@
 //! | `opening` | checks for `status` that the engine can open its tables |
 //! | [`enrolment`] | joining with a token, and issuing and renewing certificates |
 //! | `peers` | connections to the other nodes |
+//! | `orders` | promotes a standby, or lets a node with outdated data start again without them |
 //! | [`backup`] | creates a new cluster from a backup; writes and replays archives |
 //! | `recovery` | opens, migrates and repairs the log and the tables at startup |
 //! | [`audit`] | passes this node's events to the audit trail, and the trail to a file |
@@ -74,6 +75,7 @@ mod listener_calls;
 mod loop_sender;
 mod node;
 mod opening;
+mod orders;
 mod peers;
 mod protocols;
 mod published;

@@ -16,6 +16,8 @@ pub(crate) enum LoopMessage {
     Halt(Halt),
     /// A panic. It halts this node also if that is about to restart, which a listener outlives.
     Panicked(Halt),
+    /// The log has recorded that it lacks entries, as this text says. The node restarts to restore them.
+    LostEntries(String),
     /// This node was removed from the cluster, for this reason.
     Removed(String),
     /// Stop immediately without any cleanup, as `kill -9` does.

@@ -12,6 +12,7 @@ use crate::data_dir::{addresses, fence};
 use crate::error::StartError;
 use crate::gateway::{Gateway, GatewayReceiver};
 use crate::loop_sender::{LoopMessage, LoopSender};
+use crate::orders;
 use crate::settings::NodeSettings;
 use crate::threads::thread;
 use open::NodeParts;
@@ -56,6 +57,7 @@ impl Node {
     pub fn start_with_archive(settings: NodeSettings, archive: Option<Plan>) -> Result<Node, StartError> {
         let folder = DataFolder::open(&settings.data_dir)?;
         fence::check(&folder.dir)?;
+        let folder = orders::carry_out(folder)?;
         let listen = addresses::listen_address(&folder.own.address, &settings)?;
         let parts = NodeParts::open(&folder, &settings)?;
         let id = folder.node;
@@ -112,6 +114,13 @@ impl Node {
     /// has ended.
     pub fn counters(&self) -> Counters {
         lock(&self.net).upgrade().map_or_else(Counters::default, |net| net.counters())
+    }
+
+    /// Lets the node look for a member at this address, which it may not know.
+    pub fn introduce(&self, address: SocketAddr) {
+        if let Some(net) = lock(&self.net).upgrade() {
+            net.add_contact(address);
+        }
     }
 
     /// A handle through which a listener for another protocol sends requests to the cluster.
@@ -205,8 +214,8 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The state that outlives a restart within this process. A node restarts this way if its state was
-/// wrong. Listeners of other protocols keep running meanwhile.
+/// The state that outlives a restart within this process. A node restarts this way if its data was
+/// wrong or outdated. Listeners of other protocols keep running meanwhile.
 struct NodeRunner {
     settings: NodeSettings,
     archive: Option<Plan>,
@@ -246,7 +255,7 @@ impl NodeRunner {
             }
             self.restarts = true;
             self.discard_stale_messages();
-            folder = DataFolder::open(&self.settings.data_dir).map_err(not_restarted)?;
+            folder = DataFolder::open(&self.settings.data_dir).and_then(orders::carry_out).map_err(not_restarted)?;
             parts = NodeParts::open(&folder, &self.settings).map_err(not_restarted)?;
         }
     }
@@ -307,7 +316,7 @@ impl NodeRunner {
     }
 }
 
-/// The reason to halt if a node has discarded its state and cannot restart.
+/// The reason to halt if a node cannot restart.
 fn not_restarted(error: StartError) -> Halt {
     let kind = match &error {
         StartError::Corrupt(_) => HaltKind::Corruption,
@@ -329,8 +338,5 @@ fn not_restarted(error: StartError) -> Halt {
         | StartError::Net(_)
         | StartError::Storage(_) => HaltKind::Machine,
     };
-    Halt {
-        kind,
-        reason: format!("the node discarded its state to replace it with a snapshot, and could not restart: {error}"),
-    }
+    Halt { kind, reason: format!("the node had to restart with other data, and could not: {error}") }
 }

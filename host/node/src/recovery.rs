@@ -11,6 +11,7 @@ mod damage;
 pub(crate) mod history;
 pub(crate) mod migration;
 pub(crate) mod offline;
+pub(crate) mod replayed;
 
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
@@ -193,13 +194,7 @@ impl Recovery<'_> {
             entries: tail.entries.into(),
             suspended,
         });
-        let mut raft =
-            raft.map_err(|error| StartError::Corrupt(format!("the data in {}: {error}", self.dir.display())))?;
-        // The only voter does not have to wait for a leader.
-        if raft.membership().voters.iter().eq([&self.node]) && !raft.membership().is_joint() {
-            raft.campaign();
-        }
-        Ok(raft)
+        raft.map_err(|error| StartError::Corrupt(format!("the data in {}: {error}", self.dir.display())))
     }
 
     /// Whether the tables were discarded and not replaced by a snapshot yet.

@@ -41,6 +41,7 @@ use crate::assembly::Jobs;
 use crate::audit;
 use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
+use crate::data_dir::fence;
 use crate::disk_watch::DiskWatch;
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
@@ -62,18 +63,21 @@ use outboard_replica::event::{Event, ListenerRequest};
 use outboard_replica::jobs::join_groups;
 use outboard_replica::pacing::Pacer;
 use outboard_replica::permission;
+use outboard_replica::relay::RelaySender;
 use outboard_replica::reply::GatewayReply;
 use outboard_replica::settings::TICK;
 use outboard_state::control::Control;
 use outboard_state::{Halt, HaltKind};
-use outboard_wire::audit::Outcome;
+use outboard_wire::audit::{Actor, Outcome};
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::health::FaultCause;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::redis_users::AclRequest;
+use outboard_wire::standby::HistoryOrder;
 use outboard_wire::status::Divergence;
 use outboard_wire::waiting::WaitRequest;
+use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -102,6 +106,10 @@ pub(crate) enum LoopExit {
     Diverged(Divergence),
     /// This node's tables are damaged, as this text says. The node sets them aside and restarts.
     Damaged(String),
+    /// The log lacks entries that this node has acknowledged, and has recorded that. The node restarts.
+    LostEntries,
+    /// The node restarts with another history. An admin has ordered that, or it has found its data outdated.
+    Ordered(HistoryOrder, Option<Arc<Actor>>),
     /// The node cannot continue safely.
     Halted(Halt),
 }
@@ -114,6 +122,7 @@ pub(crate) struct EventLoop<'a> {
     /// The context for async tasks that the loop starts.
     pub(crate) context: TaskContext,
     pub(crate) pacer: Pacer,
+    pub(crate) relay: RelaySender,
     pub(crate) jobs: Jobs,
     /// Input from the network.
     pub(crate) net_events: mpsc::Receiver<NetEvent>,
@@ -174,6 +183,10 @@ impl EventLoop<'_> {
                         return self.end_at_once(LoopExit::Halted(halt));
                     }
                     LoopMessage::Removed(reason) => return self.end_at_once(LoopExit::Removed(reason)),
+                    LoopMessage::LostEntries(reason) => {
+                        tracing::error!("{reason}");
+                        return self.end_at_once(LoopExit::LostEntries);
+                    }
                     LoopMessage::Kill => return LoopExit::Killed,
                 }
             }
@@ -187,7 +200,8 @@ impl EventLoop<'_> {
                 None
             });
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
-            self.pacer.send_due(due_us, |envelope| transport::send(&*self.jobs.replies.transport, envelope));
+            let peers = &*self.jobs.replies.transport;
+            self.pacer.send_due(due_us, |envelope| transport::send_with(peers, &mut self.relay, envelope));
             // Reads come last, so that the other threads have their jobs.
             if !reads.is_empty() {
                 self.jobs.run_reads(reads, || self.clock.mono_us());
@@ -263,6 +277,7 @@ impl EventLoop<'_> {
         }
         self.core.on_event(Event::HasClients(self.gateway.has_clients()), now, actions);
         self.core.on_event(Event::Tick { refused }, now, actions);
+        self.relay.configure(self.core.relay_route());
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);
         self.context.raft.has_leader.store(self.core.raft().leader().is_some(), Ordering::Relaxed);
@@ -474,7 +489,7 @@ impl EventLoop<'_> {
     fn execute(&mut self, action: Action) -> Option<LoopExit> {
         if let Action::Send(envelope) = action {
             self.pacer.send(envelope, self.clock.mono_us(), |envelope| {
-                transport::send(&*self.jobs.replies.transport, envelope)
+                transport::send_with(&*self.jobs.replies.transport, &mut self.relay, envelope)
             });
             return None;
         }
@@ -491,14 +506,14 @@ impl EventLoop<'_> {
                 let damaged_tables = self.damaged_tables.clone();
                 tokio::task::spawn_blocking(move || damaged_tables.delete());
             }
-            OwnerAction::End(ending) => return Some(ending.into()),
+            OwnerAction::End(ending) => return Some(LoopExit::of(ending, &self.context.dir)),
         }
         None
     }
 }
 
-impl From<StopReason> for LoopExit {
-    fn from(reason: StopReason) -> LoopExit {
+impl LoopExit {
+    fn of(reason: StopReason, dir: &Path) -> LoopExit {
         match reason {
             StopReason::Stopped => LoopExit::Stopped,
             StopReason::Removed(at) => LoopExit::Removed(format!("it is no longer a member, as of log entry {at}")),
@@ -506,6 +521,10 @@ impl From<StopReason> for LoopExit {
             StopReason::Damaged(what) => LoopExit::Damaged(what),
             StopReason::TooLittleMemory(needed) => LoopExit::Halted(Halt::too_little_memory(needed)),
             StopReason::LastCopyDamaged(what) => LoopExit::Halted(Halt::last_copy_damaged(&what)),
+            StopReason::Ordered { order, actor } => LoopExit::Ordered(order, actor),
+            StopReason::Fenced(why) => {
+                LoopExit::Halted(Halt { kind: HaltKind::Fenced, reason: fence::raise(dir, &why) })
+            }
         }
     }
 }

@@ -35,7 +35,7 @@ use outboard_state::control::{InitialMembers, Member};
 use outboard_state::conversion::scratch::Scratch;
 use outboard_state::{Halt, HaltKind, snapshot};
 use outboard_store::{Store, StoreError};
-use outboard_wal::{Disk, Wal};
+use outboard_wal::{Disk, Inspection, LockedLog, Wal};
 use outboard_wire::Parts;
 use outboard_wire::audit::{Actor, ActorKind, Record};
 use outboard_wire::catch_up::ClusterState;
@@ -49,6 +49,7 @@ use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::returns::Receipt;
+use outboard_wire::standby::{HistoryOrder, Rejoining};
 use outboard_wire::status::{DiskSpace, Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
@@ -60,7 +61,7 @@ pub use crate::transfer::snapshot::receive_snapshot;
 pub use outboard_net::Lane;
 pub use outboard_replica::event::{DiskWait, Now};
 pub use outboard_replica::offer::{Offer, OfferAnswer, Reception, Room};
-pub use outboard_replica::settings::LeaseSetting;
+pub use outboard_replica::settings::{CALL_WAIT, LeaseSetting};
 pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
@@ -76,6 +77,9 @@ pub struct Settings {
     pub cluster: u128,
     /// Whether the node has started before, so that its log must exist.
     pub begun: bool,
+    /// How long it waits before it stands for election. A real node that has started before waits for
+    /// [`CALL_WAIT`].
+    pub call_wait: Duration,
     /// Whether its tables were removed because they were damaged or differed from those of a
     /// majority, and not replaced yet.
     pub diverged: bool,
@@ -120,6 +124,7 @@ impl Settings {
             voters: (1..=voters).map(NodeId).collect(),
             cluster: 7,
             begun: false,
+            call_wait: Duration::ZERO,
             diverged: false,
             compare_pause: Duration::MAX,
             last_loss: 0,
@@ -176,6 +181,8 @@ pub struct FlushOutput {
     pub diverged: Option<Divergence>,
     /// The node's tables are damaged. Open the node again without them.
     pub damaged: Option<String>,
+    /// The node is an old copy. Call [`SteppedNode::give_up_log`], and open it again without its tables.
+    pub rejoins: Option<Rejoining>,
 }
 
 /// A request that waits for its response. If it is dropped before that is polled, the client of a listener
@@ -303,6 +310,9 @@ impl SteppedNode {
         let core_settings = CoreSettings {
             own,
             cluster: format!("{:032x}", settings.cluster),
+            incarnation: 0,
+            is_superseded: false,
+            call_wait: settings.call_wait,
             durability: settings.durability,
             read_lease: settings.read_lease,
             own_engine: outboard_state::inspect::record(&settings.engine),
@@ -357,6 +367,27 @@ impl SteppedNode {
         })
     }
 
+    /// Empties the log of a node that rejoins its cluster, as a real start does. Returns the number of
+    /// that loss.
+    pub fn give_up_log(
+        settings: &Settings,
+        log: Box<dyn Disk>,
+        order: &Rejoining,
+        now: Now,
+    ) -> Result<u64, StartError> {
+        let wrong = |error| StartError::wal(error, Path::new(&format!("node {}", settings.node)));
+        let log = match LockedLog::open(log, settings.cluster, settings.wal.clone()).and_then(LockedLog::inspect) {
+            Ok(Inspection::Intact(log)) => log,
+            Ok(Inspection::Damaged(damaged)) => return Err(wrong(damaged.into_error())),
+            Err(error) => return Err(wrong(error)),
+        };
+
+        let loss = now.wall_ms.max(settings.last_loss + 1);
+        let emptied = log.discard_all(loss, order.may_vote.then_some(Position::ZERO));
+        emptied.and_then(|(wal, _)| wal.close()).map_err(wrong)?;
+        Ok(loss)
+    }
+
     /// Advances the clocks of the node.
     pub fn tick(&mut self, now: Now) {
         self.on_event(Event::Tick { refused: 0 }, now);
@@ -399,6 +430,11 @@ impl SteppedNode {
     /// Handles the report that the process of a peer has ended.
     pub fn on_peer_stopped(&mut self, peer: NodeId, now: Now) {
         self.on_event(Event::PeerStopped(peer), now);
+    }
+
+    /// Reports whether any member refuses this node's connections because it was removed.
+    pub fn on_disowned(&mut self, is_disowned: bool, now: Now) {
+        self.on_event(Event::Disowned(is_disowned), now);
     }
 
     /// Handles a request of a client.
@@ -534,6 +570,7 @@ impl SteppedNode {
                 }
                 LoopMessage::Install(meta) => self.install(meta),
                 LoopMessage::Halt(halt) | LoopMessage::Panicked(halt) => return Err(halt),
+                LoopMessage::LostEntries(reason) => return Err(Halt { kind: HaltKind::Corruption, reason }),
                 LoopMessage::Removed(_) | LoopMessage::Kill => {
                     unreachable!("these messages come from tasks that a stepped node does not have")
                 }
@@ -570,6 +607,11 @@ impl SteppedNode {
             Some(OwnerAction::End(StopReason::Removed(at))) => output.removed_at = Some(at),
             Some(OwnerAction::End(StopReason::Diverged(found))) => output.diverged = Some(found),
             Some(OwnerAction::End(StopReason::Damaged(what))) => output.damaged = Some(what),
+            Some(OwnerAction::End(StopReason::Ordered { order, .. })) => match order {
+                HistoryOrder::Rejoin(rejoining) => output.rejoins = Some(rejoining),
+                HistoryOrder::Promote(_) => panic!("a promotion needs a data directory"),
+            },
+            Some(OwnerAction::End(StopReason::Fenced(reason))) => return Err(Halt { kind: HaltKind::Fenced, reason }),
             Some(OwnerAction::End(StopReason::TooLittleMemory(needed))) => return Err(Halt::too_little_memory(needed)),
             Some(OwnerAction::End(StopReason::LastCopyDamaged(what))) => return Err(Halt::last_copy_damaged(&what)),
         }

@@ -6,6 +6,7 @@
 
 use outboard_net::{Lane, PeerSender};
 use outboard_raft::{Envelope, Message, NodeId};
+use outboard_replica::relay::RelaySender;
 use outboard_wire::Parts;
 use outboard_wire::peer::PeerMessage;
 
@@ -24,7 +25,17 @@ impl PeerTransport for PeerSender {
 
 /// Sends a Raft message. Entries use a separate lane, so that they never delay a heartbeat.
 pub(crate) fn send(transport: &dyn PeerTransport, envelope: Envelope) {
-    let lane = match &envelope.message {
+    send_other(transport, envelope.to, &PeerMessage::Raft(envelope));
+}
+
+/// Like [`send`], for a leader whose entries for the standbys may go through one of them.
+pub(crate) fn send_with(transport: &dyn PeerTransport, relay: &mut RelaySender, envelope: Envelope) {
+    let (to, message) = relay.route(envelope);
+    send_other(transport, to, &message);
+}
+
+fn lane_of(message: &Message) -> Lane {
+    match message {
         Message::Append { .. }
         | Message::AppendAccept { .. }
         | Message::AppendReject { .. }
@@ -42,12 +53,10 @@ pub(crate) fn send(transport: &dyn PeerTransport, envelope: Envelope) {
         | Message::Readmitted { .. }
         | Message::ReadIndex { .. }
         | Message::ReadIndexReply { .. } => Lane::Control,
-    };
-    let to = envelope.to;
-    transport.send(to, lane, PeerMessage::Raft(envelope).encode_in_parts());
+    }
 }
 
-/// Sends any other message. Client requests and their replies use a separate lane. Returns false if
+/// Sends any message. Client requests and their replies use a separate lane. Returns false if
 /// the message was dropped.
 pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &PeerMessage) -> bool {
     let lane = match message {
@@ -55,7 +64,9 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::ForwardReply { .. }
         | PeerMessage::ReadLocally { .. }
         | PeerMessage::StillWorking { .. } => Lane::Forward,
-        PeerMessage::Raft(_)
+        PeerMessage::Raft(envelope) => lane_of(&envelope.message),
+        PeerMessage::Relay { .. }
+        | PeerMessage::Relayed(_)
         | PeerMessage::StateHashes(_)
         | PeerMessage::StateReport(_)
         | PeerMessage::DiskSpace(_) => Lane::Append,
@@ -68,6 +79,8 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::ReadLease(_)
         | PeerMessage::Succession(_)
         | PeerMessage::Claims(_)
+        | PeerMessage::Lineage(_)
+        | PeerMessage::Standby(_)
         | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

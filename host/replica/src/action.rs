@@ -4,9 +4,11 @@ use crate::jobs::{AppendJob, ApplyJob, ChangesRequest, DryRunJob, Query};
 use crate::offer::OfferAnswer;
 use crate::reply::Replies;
 use outboard_raft::{Envelope, Index, NodeId, Position, SnapshotRequest};
+use outboard_wire::audit::Actor;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::peer::PeerMessage;
+use outboard_wire::standby::HistoryOrder;
 use outboard_wire::status::Divergence;
 use std::sync::Arc;
 
@@ -76,4 +78,14 @@ pub enum StopReason {
     LastCopyDamaged(String),
     /// It has no vote yet, and the cluster's limits need this memory budget, in bytes.
     TooLittleMemory(u64),
+    /// It has to get another history. Record the order in the data directory, and carry it out
+    /// before the node restarts.
+    Ordered {
+        /// What the node has to do.
+        order: HistoryOrder,
+        /// The admin, unless the node has decided that by itself.
+        actor: Option<Arc<Actor>>,
+    },
+    /// It would cause a split brain, as this text says, and must not start again.
+    Fenced(String),
 }

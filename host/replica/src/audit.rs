@@ -9,6 +9,7 @@ use outboard_wire::audit::{Action, Category};
 use outboard_wire::client::{AdminRequest, LocalRequest, RequestBody, UpdateRequest};
 use outboard_wire::redis_users::UserChange;
 use outboard_wire::returns::QueueChange;
+use outboard_wire::standby::{HistoryOrder, StandbyRequest};
 
 /// Returns the first audited action of a request.
 pub fn of_request(body: &RequestBody, control: &Control) -> Option<Action> {
@@ -19,7 +20,16 @@ pub fn of_request(body: &RequestBody, control: &Control) -> Option<Action> {
         RequestBody::Admin(request) => of_admin(request, control),
         // The command line reads a user before it changes one, so that is what is denied.
         RequestBody::Local(LocalRequest::RedisAcl(_)) => Some(named("acl")),
+        RequestBody::Local(LocalRequest::Standby(StandbyRequest::Order(order))) => Some(of_order(order)),
         RequestBody::Local(_) | RequestBody::Wait(_) => None,
+    }
+}
+
+/// Describes the order of an admin that gives a node another history.
+pub fn of_order(order: &HistoryOrder) -> Action {
+    match order {
+        HistoryOrder::Promote(_) => named("standby promote"),
+        HistoryOrder::Rejoin(_) => named("standby rejoin"),
     }
 }
 
@@ -61,6 +71,9 @@ pub(crate) fn of_admin(request: &AdminRequest, control: &Control) -> Option<Acti
                 MemberChange::Demote { node } => ("member demote", vec![node]),
                 MemberChange::Remove { node } => ("member remove", vec![node]),
                 MemberChange::Replace { old, new } => ("member replace", vec![old, new]),
+                MemberChange::Switch { .. } => {
+                    ("standby switch", control.directory.standbys().map(|it| it.0).collect())
+                }
             };
             let names = nodes.into_iter().map(|node| control.directory.name_of(NodeId(node)));
             named(name).with(names).with(forced.then_some("--force"))

@@ -60,6 +60,10 @@ pub enum Event {
     PeerDown(NodeId),
     /// The process of this peer has ended, according to its machine.
     PeerStopped(NodeId),
+    /// Whether any member says that this node was removed.
+    Disowned(bool),
+    /// A promoted standby has taken the place of this node's cluster.
+    Superseded,
     /// A request of `owner`, who has permission to make it. `encoded` is the request as it was
     /// received, if it came over the network, so that it can be forwarded without encoding it
     /// again. `actor` is set if the audit trail may need it.

@@ -18,6 +18,7 @@
 //! | `read_lease` | the promises that let a leader confirm reads without heartbeats |
 //! | `clock` | the log's time, and the clocks of the nodes |
 //! | [`pacing`] | delays the messages that no quorum needs |
+//! | [`relay`] | lets entries cross the distance to the standbys once |
 //! | [`audit`] | describes requests for the audit trail |
 //! | [`permission`] | whether a client may make a request |
 //! | `rules` | the role that each request requires, and when it may be sent again |
@@ -46,6 +47,7 @@ pub mod permission;
 mod pipelined;
 pub mod proposer;
 mod read_lease;
+pub mod relay;
 pub mod reply;
 mod rules;
 pub mod settings;

@@ -8,6 +8,7 @@ use outboard_wire::client::{
 };
 use outboard_wire::hooks::Hook;
 use outboard_wire::returns::QueueChange;
+use outboard_wire::standby::StandbyRequest;
 use outboard_wire::waiting::{Queues, WaitRequest};
 
 /// The role that a request requires.
@@ -214,6 +215,10 @@ fn local_rule(request: &LocalRequest) -> Rule {
             return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
         }
         LocalRequest::RedisAcl(_) => return Rule::new(ADMINISTER, "manage Redis users", RetryPolicy::Idempotent),
+        LocalRequest::Standby(StandbyRequest::Report) => "see the cluster's status",
+        LocalRequest::Standby(StandbyRequest::Order(_)) => {
+            return Rule::new(ADMINISTER, "promote or rejoin standbys", RetryPolicy::Never);
+        }
         LocalRequest::Renew { .. } => "renew a certificate",
         LocalRequest::CheckPermission { .. } => "check its permissions",
     };

@@ -17,6 +17,12 @@ pub struct CoreSettings {
     pub own: Member,
     /// The id of the cluster.
     pub cluster: String,
+    /// How often the cluster was recovered or promoted.
+    pub incarnation: u64,
+    /// Whether a promoted standby has taken the place of the cluster.
+    pub is_superseded: bool,
+    /// How long the node waits before it stands for election: [`CALL_WAIT`], or zero at its first start.
+    pub call_wait: Duration,
     /// When a write is acknowledged.
     pub durability: Durability,
     /// Whether this node takes part in read leases.
@@ -109,6 +115,10 @@ pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The election timeouts that a node accepts. The shortest lasts three heartbeats.
 pub const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(300)..=Duration::from_secs(60);
+
+/// How long a node that restarts waits for the calls of members that it may never have heard of,
+/// before it stands for election. Each of them calls at least once a second.
+pub const CALL_WAIT: Duration = Duration::from_millis(1_500);
 
 /// A leader sends a heartbeat every 2 ticks (100 ms).
 pub const HEARTBEAT_TICKS: u32 = 2;

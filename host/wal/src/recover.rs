@@ -203,11 +203,21 @@ impl IntactLog {
     /// known. The old files are kept until the node has recovered the data. The change is durable
     /// on return; a crash leaves the old log or the new one.
     pub fn discard_entries(self, at: u64, last_durable: Option<Position>) -> Result<(Wal, Recovered), WalError> {
+        let hard_state = self.hard_state();
+        self.discard(hard_state, at, last_durable)
+    }
+
+    /// Like [`IntactLog::discard_entries`], for a log of another history, whose term and vote go too.
+    pub fn discard_all(self, at: u64, last_durable: Option<Position>) -> Result<(Wal, Recovered), WalError> {
+        self.discard(HardState::default(), at, last_durable)
+    }
+
+    fn discard(self, kept: HardState, at: u64, last_durable: Option<Position>) -> Result<(Wal, Recovered), WalError> {
         let IntactLog { segments, replayed, obsolete_files, leftovers, loss_record } = self;
         remove(&segments, &obsolete_files)?;
         let loss = DataLoss { loss_id: next_loss_id(loss_record, at), last_durable };
         let ids = replayed.segments.iter().map(|segment| segment.id).chain(leftovers).collect();
-        let catalog = Catalog::starting_after(Position::ZERO, Position::ZERO, replayed.catalog.hard_state);
+        let catalog = Catalog::starting_after(Position::ZERO, Position::ZERO, kept);
         let wal = repair::replace(segments, ids, catalog, (replayed.epoch + 1).max(loss.epoch_min()), loss)?;
         let recovered = Recovered::of(&wal);
         Ok((wal, recovered))

@@ -124,11 +124,15 @@ pub enum NodeRole {
     Voter,
     /// The node replicates the log but has no vote.
     Learner,
+    /// The node is a learner in another region, and can take the place of the voters. Since format
+    /// level 9.
+    Standby,
 }
 
 numbered!(NodeRole {
     0 => Voter,
     1 => Learner,
+    2 => Standby,
 });
 
 /// What a token is for.
@@ -147,9 +151,10 @@ numbered!(TokenPurpose {
 
 impl TokenPurpose {
     /// Every purpose that a token can have.
-    pub const ALL: [TokenPurpose; 7] = [
+    pub const ALL: [TokenPurpose; 8] = [
         TokenPurpose::Node(NodeRole::Voter),
         TokenPurpose::Node(NodeRole::Learner),
+        TokenPurpose::Node(NodeRole::Standby),
         TokenPurpose::Client(Role::Reader),
         TokenPurpose::Client(Role::Writer),
         TokenPurpose::Client(Role::Operator),
@@ -171,6 +176,7 @@ impl fmt::Display for TokenPurpose {
         match self {
             TokenPurpose::Node(NodeRole::Voter) => f.write_str("voter"),
             TokenPurpose::Node(NodeRole::Learner) => f.write_str("learner"),
+            TokenPurpose::Node(NodeRole::Standby) => f.write_str("standby"),
             TokenPurpose::Client(role) => write!(f, "client ({role})"),
         }
     }
@@ -249,6 +255,13 @@ pub struct TokenSpec {
     pub uses: u32,
 }
 
+impl TokenSpec {
+    /// Whether the nodes that join with the token are standbys.
+    pub fn is_for_standbys(&self) -> bool {
+        self.purpose == TokenPurpose::Node(NodeRole::Standby)
+    }
+}
+
 /// A node or client that joins with a token. A node has checked its proof that it knows the token's
 /// secret.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -321,6 +334,11 @@ pub enum MemberChange {
         old: u64,
         /// The learner that replaces it.
         new: u64,
+    },
+    /// Makes all standbys the voters, and the voters standbys, in one step. Since format level 9.
+    Switch {
+        /// One of the standbys. It keeps a repeated request from switching back.
+        to: u64,
     },
 }
 

@@ -24,6 +24,7 @@ use crate::pause::PauseChange;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
 use crate::returns::{QueueChange, QueuesReport};
+use crate::standby::{StandbyReport, StandbyRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::subscribers::ListUpdate;
 use crate::timers::TimerEdit;
@@ -339,6 +340,8 @@ pub enum LocalRequest {
     Conditions,
     /// Returns the condition of the node that is asked.
     NodeCondition,
+    /// Reports on the standbys, or gives the node that is asked another history.
+    Standby(StandbyRequest),
 }
 
 impl LocalRequest {
@@ -346,6 +349,7 @@ impl LocalRequest {
     pub fn is_status(&self) -> bool {
         use LocalRequest::{NodeReport, NodeStatus, NodeStatusWithReasons, Reports, Status, StatusWithReasons};
         matches!(self, Status | NodeStatus | StatusWithReasons | NodeStatusWithReasons | Reports(_) | NodeReport(_))
+            || matches!(self, LocalRequest::Standby(StandbyRequest::Report))
             || matches!(self, LocalRequest::MemberFaults | LocalRequest::Conditions | LocalRequest::NodeCondition)
     }
 }
@@ -526,6 +530,8 @@ pub enum Response {
     Queues(Box<QueuesReport>),
     /// The conditions of nodes.
     Conditions(Vec<Condition>),
+    /// What a node knows about the standbys.
+    Standby(Box<StandbyReport>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

@@ -406,6 +406,7 @@ impl<'a> Command<'a> {
             | Command::EngineRemove(_) => Feature::EngineChanges,
             Command::Access(AccessCommand::MemberAddress { .. }) => Feature::MemberAddresses,
             Command::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => Feature::BackupRole,
+            Command::Access(AccessCommand::TokenCreate(token)) if token.is_for_standbys() => Feature::Standbys,
             Command::CheckContent { .. } => Feature::ContentCheck,
             Command::StepTimeBack { .. } => Feature::TimeStep,
             Command::Limits(change) => change.feature(),

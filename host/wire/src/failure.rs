@@ -85,6 +85,7 @@ impl Response {
             | Response::Taken { .. }
             | Response::TakenAll { .. }
             | Response::Queues(_)
+            | Response::Standby(_)
             | Response::Conditions(_)
             | Response::ChangesGone { .. } => return None,
         })

@@ -160,6 +160,10 @@ features! {
         Pauses,
         /// Nodes understand a request for the [commit index](crate::client::AdminRequest::CommitIndex).
         CommitIndex,
+        /// Nodes report their [`crate::lineage`], and the cluster counts the changes of its members.
+        Lineage,
+        /// A learner can be a [`crate::standby`].
+        Standbys,
         /// The cluster remembers that a member is gone, and raises no limit until another has its place.
         Vacancies,
     }

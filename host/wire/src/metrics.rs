@@ -498,6 +498,8 @@ pub struct NodeReport {
     pub faults: Vec<MemberFault>,
     /// The ids and the names of all members.
     pub members: Vec<(u64, String)>,
+    /// What the node knows about the standbys.
+    pub standby: crate::standby::StandbyReport,
     /// The longest wait for the disk in the last seconds, in milliseconds; 0 if all were short.
     pub disk_wait_ms: u32,
     /// The requests that wait.

@@ -8,8 +8,10 @@ use crate::command::Owner;
 use crate::engine_change::LogMoment;
 use crate::entry_limits::Capacity;
 use crate::health::NodeHealth;
+use crate::lineage::LineageReport;
 use crate::listeners::{Announcement, FurtherPorts};
 use crate::pipeline::WriteOrder;
+use crate::standby::StandbyNews;
 use crate::status::{DiskSpace, StateHash};
 use crate::succession::SuccessionMessage;
 use bytes::Bytes;
@@ -97,6 +99,20 @@ pub enum PeerMessage {
     Succession(SuccessionMessage),
     /// To the leader: the sender is still delivering the replies of these entries ([`crate::returns`]).
     Claims(Vec<u64>),
+    /// How far the sender's history reaches. Sent only to programs that support format level 9.
+    Lineage(LineageReport),
+    /// News about the standbys, if the cluster has any.
+    Standby(StandbyNews),
+    /// From the leader: an Append that the receiver completes, and passes on to the standby that the
+    /// envelope names.
+    Relay {
+        /// The Append lacks the entries between this position and its own `prev`, which the receiver has.
+        after: Position,
+        /// The Append.
+        append: Envelope,
+    },
+    /// From a standby: an Append of the leader that the envelope names.
+    Relayed(Envelope),
 }
 
 crate::deprecated::level!(READ_LEASE_LEVEL = ReadLease);
@@ -196,7 +212,9 @@ impl PeerMessage {
     pub fn encode_in_parts(&self) -> Parts {
         let is_long = |bytes: &[u8]| bytes.len() >= codec::LONG_BYTES_MIN;
         let long = match self {
-            PeerMessage::Raft(Envelope { message: Message::Append { entries, .. }, .. }) => {
+            PeerMessage::Raft(Envelope { message: Message::Append { entries, .. }, .. })
+            | PeerMessage::Relay { append: Envelope { message: Message::Append { entries, .. }, .. }, .. }
+            | PeerMessage::Relayed(Envelope { message: Message::Append { entries, .. }, .. }) => {
                 let commands = entries.iter().filter_map(|entry| match &entry.payload {
                     Payload::Command(command) => Some(command),
                     Payload::Noop | Payload::Membership(_) => None,
@@ -216,7 +234,10 @@ impl PeerMessage {
     /// Estimates the encoded size, in bytes.
     fn size_hint(&self) -> usize {
         match self {
-            PeerMessage::Raft(envelope) => envelope.message.bytes() + 64,
+            PeerMessage::Raft(envelope)
+            | PeerMessage::Relay { append: envelope, .. }
+            | PeerMessage::Relayed(envelope) => envelope.message.bytes() + 64,
+            PeerMessage::Lineage(_) | PeerMessage::Standby(_) => 64,
             PeerMessage::Forward { request: body, .. } | PeerMessage::ForwardReply { response: body, .. } => {
                 body.len() + 48
             }
@@ -285,6 +306,16 @@ impl PeerMessage {
             Frame::ReadLease(message) => PeerMessage::ReadLease(message),
             Frame::Succession(message) => PeerMessage::Succession(message),
             Frame::Claims(entries) => PeerMessage::Claims(entries),
+            Frame::Lineage(report) => PeerMessage::Lineage(report),
+            Frame::Standby(news) => PeerMessage::Standby(news),
+            Frame::Relay { to, after, term, message } => {
+                let append = Envelope { from, to: NodeId(to), term: Term(term), message: message.into_message()? };
+                PeerMessage::Relay { after: to_position(after), append }
+            }
+            Frame::Relayed { leader, term, message } => {
+                let message = message.into_message()?;
+                PeerMessage::Relayed(Envelope { from: NodeId(leader), to, term: Term(term), message })
+            }
         })
     }
 }
@@ -355,6 +386,21 @@ enum Frame<'a> {
         request: Blob<'a>,
     },
     Claims(Vec<u64>),
+    Lineage(LineageReport),
+    Standby(StandbyNews),
+    Relay {
+        to: u64,
+        after: WirePosition,
+        term: u64,
+        #[serde(borrow)]
+        message: WireMessage<'a>,
+    },
+    Relayed {
+        leader: u64,
+        term: u64,
+        #[serde(borrow)]
+        message: WireMessage<'a>,
+    },
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -395,6 +441,14 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::ReadLease(message) => Frame::ReadLease(*message),
             PeerMessage::Succession(message) => Frame::Succession(*message),
             PeerMessage::Claims(entries) => Frame::Claims(entries.clone()),
+            PeerMessage::Lineage(report) => Frame::Lineage(report.clone()),
+            PeerMessage::Standby(news) => Frame::Standby(news.clone()),
+            PeerMessage::Relay { after, append: Envelope { to, term, message, .. } } => {
+                Frame::Relay { to: to.0, after: from_position(*after), term: term.0, message: message.into() }
+            }
+            PeerMessage::Relayed(Envelope { from, term, message, .. }) => {
+                Frame::Relayed { leader: from.0, term: term.0, message: message.into() }
+            }
         }
     }
 }

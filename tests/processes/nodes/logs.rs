@@ -51,7 +51,7 @@ fn e20_a_node_whose_log_and_tables_are_gone_is_suspended_until_it_is_readmitted(
 /// A copy from before the first entry does not know that data is missing. The leader notices it,
 /// because the node has acknowledged later entries.
 #[test]
-fn a_node_that_starts_from_an_older_copy_of_its_directory_halts_and_is_restored_after_a_restart() {
+fn a_node_that_starts_from_an_older_copy_of_its_directory_is_restored_by_its_peers() {
     let mut cluster = with_one_key(3);
     cluster.settled();
     let victim = cluster.leader() % 3 + 1;
@@ -61,9 +61,7 @@ fn a_node_that_starts_from_an_older_copy_of_its_directory_halts_and_is_restored_
     let file = cluster.dir(victim).join("node.toml");
     write_file(&file, read(&file).replace("begun = true\n", ""));
     cluster.start_node(victim);
-    assert_eq!(cluster.wait_for_end(victim), Some(8));
     cluster.wait_for_log(victim, "older copy");
-    cluster.start_node(victim);
     assert_counts_again(&mut cluster, victim);
 }
 

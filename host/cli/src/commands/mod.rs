@@ -12,6 +12,7 @@
 //! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |
 //! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
 //! | `status`, `top`, `debug`, `limits`, `queues`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
+//! | `standby` | moves a cluster to another region |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
 //! | `start` | runs a node |
 //! | `discovery` | how nodes with a shared secret find their cluster, and replace their old members |
@@ -52,6 +53,7 @@ pub(crate) mod redis;
 pub(crate) mod scan;
 pub(crate) mod shell;
 mod show;
+pub(crate) mod standby;
 pub(crate) mod start;
 pub(crate) mod status;
 pub(crate) mod table;

@@ -11,7 +11,7 @@ use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError, Context};
 use outboard_identity::{Token, TokenId};
-use outboard_wire::access::{AnyRole, NodeRole, TokenInfo, TokenPurpose, TokenSpec};
+use outboard_wire::access::{AnyRole, MemberInfo, MemberState, NodeRole, TokenInfo, TokenPurpose, TokenSpec};
 use outboard_wire::limits::{TOKEN_TTL_MS_MAX, TOKEN_USES_MAX};
 use serde_json::json;
 
@@ -38,6 +38,9 @@ pub(crate) struct CreateArgs {
     /// Create a token for a learner, which is a node without a vote
     #[arg(long, conflicts_with = "client")]
     learner: bool,
+    /// Create a token for a standby, which is a learner in another region that can be promoted
+    #[arg(long, conflicts_with_all = ["client", "learner"])]
+    standby: bool,
     /// Create a token for a client with this role: reader, writer, operator, deployer, backup or admin
     #[arg(long, value_name = "ROLE")]
     client: Option<AnyRole>,
@@ -74,6 +77,7 @@ pub(crate) async fn run(global: &Global, command: TokenCommand, out: &mut Output
 async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Result<(), CliError> {
     let purpose = match (args.client, args.learner) {
         (Some(role), _) => TokenPurpose::Client(role.listed()),
+        (None, _) if args.standby => TokenPurpose::Node(NodeRole::Standby),
         (None, true) => TokenPurpose::Node(NodeRole::Learner),
         (None, false) => TokenPurpose::Node(NodeRole::Voter),
     };
@@ -119,6 +123,19 @@ fn exactly(milliseconds: u64) -> String {
     let fits = units.into_iter().find(|(unit, _)| milliseconds.is_multiple_of(*unit));
     let (unit, name) = fits.expect("every number is a multiple of 1");
     format!("{}{name}", milliseconds / unit)
+}
+
+/// The role of a node that takes the place of this member.
+pub(crate) async fn role_of_successor(client: &Client, old: &MemberInfo) -> Result<NodeRole, ClientError> {
+    if old.state != MemberState::Learner {
+        return Ok(NodeRole::Voter);
+    }
+    match client.standby_report().await {
+        Ok(report) if report.is_standby(old.node) => Ok(NodeRole::Standby),
+        // A node of an earlier release has no standbys.
+        Ok(_) | Err(ClientError::Invalid(_)) => Ok(NodeRole::Learner),
+        Err(error) => Err(error),
+    }
 }
 
 /// Creates a token and registers it with the cluster.

@@ -51,19 +51,12 @@ impl ClusterFile {
 
     /// Fails unless this machine may found a cluster.
     pub(crate) fn check_founding(&self) -> Result<(), CliError> {
-        let (path, dir) = (self.path.display(), self.data_dir.display());
         let (what, name) = match &self.content {
             Content::Missing => return Ok(()),
             Content::Node(node) => (format!("was the node {} of {}", node.name, node.cluster), node.name.as_str()),
             Content::Unknown => ("has belonged to a cluster".to_owned(), "NODE"),
         };
-        let text = format!(
-            "{dir} contains no node, but {path} says that this machine {what}; a new cluster would cause split brain"
-        );
-        Err(CliError::new(Code::SecondMaster, text).help(format!(
-            "mount the volume again; if it is lost: outboard member replace {name}; if the whole cluster is gone, \
-             delete {path}"
-        )))
+        Err(refuse_founding(&self.data_dir, &self.path, &what, name))
     }
 
     /// Fails if the data directory has a node of another cluster, such as a restored backup.
@@ -83,7 +76,7 @@ impl ClusterFile {
     /// Fails if the file could not be written later.
     pub(crate) fn check_writable(&self) -> Result<(), CliError> {
         self.check_replaceable()?;
-        self.create_fresh()
+        create_fresh(&self.path)
             .and_then(|(_, fresh)| fs::remove_file(fresh))
             .map_err(|error| unwritable(&self.path, &error))
     }
@@ -94,14 +87,8 @@ impl ClusterFile {
             return Ok(());
         }
         self.check_replaceable()?;
-        let write = || {
-            let (mut file, fresh) = self.create_fresh()?;
-            writeln!(file, "{} {}", node.cluster, node.name)?;
-            file.sync_all()?;
-            fs::rename(&fresh, &self.path)?;
-            File::open(fresh.parent().unwrap_or(Path::new("/")))?.sync_all()
-        };
-        write().map_err(|error| unwritable(&self.path, &error))
+        let line = format!("{} {}\n", node.cluster, node.name);
+        write_durably(&self.path, &line).map_err(|error| unwritable(&self.path, &error))
     }
 
     /// The flag may name a file with other content by mistake.
@@ -114,12 +101,33 @@ impl ClusterFile {
         let text = format!("{} does not name a cluster, so it is not replaced", self.path.display());
         Err(CliError::new(Code::Usage, text).help("use --cluster-file FILE with a new file, or delete this one"))
     }
+}
 
-    fn create_fresh(&self) -> io::Result<(File, PathBuf)> {
-        let fresh = std::path::absolute(&self.path)?.with_added_extension("new");
-        fs::create_dir_all(fresh.parent().unwrap_or(Path::new("/")))?;
-        Ok((File::create(&fresh)?, fresh))
-    }
+/// The error for an empty data directory, of whose machine the file at `path` says `what`.
+pub(super) fn refuse_founding(dir: &Path, path: &Path, what: &str, name: &str) -> CliError {
+    let (path, dir) = (path.display(), dir.display());
+    let text = format!(
+        "{dir} contains no node, but {path} says that this machine {what}; a new cluster would cause split brain"
+    );
+    CliError::new(Code::SecondMaster, text).help(format!(
+        "mount the volume again; if it is lost: outboard member replace {name}; if the whole cluster is gone, delete \
+         {path}"
+    ))
+}
+
+/// Creates or replaces a file, and its directory. A crash leaves the old file or the new one.
+pub(super) fn write_durably(path: &Path, text: &str) -> io::Result<()> {
+    let (mut file, fresh) = create_fresh(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(&fresh, path)?;
+    File::open(fresh.parent().unwrap_or(Path::new("/")))?.sync_all()
+}
+
+fn create_fresh(path: &Path) -> io::Result<(File, PathBuf)> {
+    let fresh = std::path::absolute(path)?.with_added_extension("new");
+    fs::create_dir_all(fresh.parent().unwrap_or(Path::new("/")))?;
+    Ok((File::create(&fresh)?, fresh))
 }
 
 fn parse(bytes: &[u8]) -> Option<Resident> {
@@ -136,7 +144,7 @@ pub(crate) fn is_within(path: &Path, dir: &Path) -> bool {
 }
 
 /// The absolute path without links, as far as it exists.
-fn resolved(path: &Path) -> PathBuf {
+pub(super) fn resolved(path: &Path) -> PathBuf {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     absolute.components().fold(PathBuf::new(), |mut path, part| {
         if part == Component::ParentDir {

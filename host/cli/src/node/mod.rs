@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster_file;
 pub(crate) mod config;
+pub(crate) mod footprint;
 pub(crate) mod http;
 pub(crate) mod local;
 pub(crate) mod memory;

@@ -3,8 +3,8 @@
 
 use crate::commands::{
     audit, backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join,
-    kubernetes, leader, limits, manual, member, queues, recover, redis, scan, shell, start, table, time, timer, token,
-    top, trigger, watch,
+    kubernetes, leader, limits, manual, member, queues, recover, redis, scan, shell, standby, start, table, time,
+    timer, token, top, trigger, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -83,6 +83,9 @@ pub(crate) enum Command {
     /// Manage the nodes of the cluster: list, add, remove, promote, demote, replace, address
     #[command(subcommand)]
     Member(member::MemberCommand),
+    /// Move the cluster to its standbys in another region: switch, promote, rejoin
+    #[command(subcommand)]
+    Standby(standby::StandbyCommand),
     /// Manage join tokens: create, list, revoke
     #[command(subcommand)]
     Token(token::TokenCommand),

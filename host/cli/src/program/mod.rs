@@ -127,6 +127,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
             commands::engine::run(global, command, out).await.map_err(shown_by("engine status"))
         }
         Command::Member(command) => commands::member::run(global, command, out).await,
+        Command::Standby(command) => commands::standby::run(global, command, out).await.map_err(shown_by("status")),
         Command::Token(command) => commands::token::run(global, command, out).await.map_err(shown_by("token list")),
         Command::Client(command) => commands::client::run(global, command, out).await.map_err(shown_by("client list")),
         Command::Leader(command) => commands::leader::run(global, command, out).await.map_err(shown_by("status")),

@@ -1,4 +1,4 @@
-//! Distribution of the authority's key. Voters have a copy, nodes that are no longer voters delete
+//! Distribution of the authority's key. Voters and standbys have a copy, other nodes delete
 //! theirs, and the last copy is never deleted automatically.
 
 use crate::data_dir::folder::AUTHORITY;
@@ -29,11 +29,12 @@ pub(crate) fn on_authority(context: &TaskContext, from: NodeId) -> BulkReply {
     BulkReply::Authority { certificate: authority.certificate_pem().to_owned(), key: SecretPem(authority.key_pem()) }
 }
 
-/// Whether this node should have the key: it is a voter or about to become one.
+/// Whether this node should have the key: it is a voter, about to become one, or a standby.
 fn should_sign(control: &Control, node: NodeId) -> bool {
     control.voters.contains(&node)
         || control.membership.outgoing.contains(&node)
         || control.membership.joining.contains_key(&node)
+        || control.directory.is_standby(node)
 }
 
 /// Gets or deletes the authority's key, depending on whether this node should have it. Returns

@@ -13,7 +13,7 @@ use crate::data_dir::client_numbers::ClientNumbers;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
 use crate::data_dir::folder::{DataFolder, mark_removed};
-use crate::data_dir::{addresses, last_backup, last_calls, last_voters};
+use crate::data_dir::{addresses, last_backup, last_calls, last_voters, order};
 use crate::enrolment;
 use crate::error::StartError;
 use crate::loop_sender::LoopSender;
@@ -29,12 +29,12 @@ use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
 use crate::workers::{persist, probe, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
-use outboard_replica::settings::CoreSettings;
+use outboard_replica::settings::{CALL_WAIT, CoreSettings};
 use outboard_state::control::Member;
 use outboard_state::{Halt, HaltKind};
 use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
-use outboard_wire::audit::Notes;
+use outboard_wire::audit::{Notes, Outcome};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, LOG_STREAMS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
@@ -43,7 +43,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 /// Maximum number of network events that may wait for the event loop. Beyond it, connections are no
@@ -55,8 +55,7 @@ const NET_EVENTS_MAX: usize = 2 * REQUESTS_BEFORE_LOOP_MAX;
 pub(super) enum Next {
     /// The node has ended.
     Ended,
-    /// The node's state was wrong or damaged. This is recorded in the data directory. The node must restart
-    /// without its tables.
+    /// The node's data is wrong, damaged or outdated. The data directory says what the restart has to do.
     Restart,
 }
 
@@ -81,6 +80,9 @@ impl NodeParts {
         let core_settings = CoreSettings {
             own: folder.own.clone(),
             cluster: folder.cluster.to_string(),
+            incarnation: folder.incarnation,
+            is_superseded: order::is_superseded(&folder.dir),
+            call_wait: if folder.begun { CALL_WAIT } else { Duration::ZERO },
             durability: settings.durability,
             read_lease: self.read_lease,
             own_engine: self.own_engine,
@@ -176,6 +178,7 @@ impl NodeParts {
             clock,
             context,
             pacer: Default::default(),
+            relay: Default::default(),
             jobs,
             net_events,
             messages: loop_sender,
@@ -193,6 +196,8 @@ impl NodeParts {
                 (Next::Restart, folder.note_divergence(Some(found)))
             }
             LoopExit::Damaged(what) => (Next::Restart, DamagedTables::in_dir(&folder.dir).record(what)),
+            LoopExit::LostEntries => (Next::Restart, Ok(())),
+            LoopExit::Ordered(order, _) => (Next::Restart, order::save(&folder.dir, order)),
             LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Killed | LoopExit::Halted(_) => (Next::Ended, Ok(())),
         };
         if let Next::Ended = next {
@@ -207,15 +212,20 @@ impl NodeParts {
             );
             enrolment::delete_on_removal(&signer, &folder.dir);
         }
-        if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Diverged(_) | LoopExit::Damaged(_) = ending {
+        if !matches!(ending, LoopExit::Killed | LoopExit::Halted(_)) {
             net.close().await;
+        }
+        // No task of this run takes the note any more, so it reaches the new history.
+        if let LoopExit::Ordered(order, Some(actor)) = &ending {
+            let action = outboard_replica::audit::of_order(order).with([&folder.own.name]);
+            inputs.gateway.notes().add(action.by((**actor).clone(), Outcome::Started));
         }
         drop((net, log));
         threads.end(ending)?;
         // Without this record, the node would restart with the same wrong tables.
         noted.map(|()| next).map_err(|error| Halt {
             kind: HaltKind::Disk,
-            reason: format!("the tables must be replaced, and this cannot be recorded in the data directory: {error}"),
+            reason: format!("the data must be replaced, and this cannot be recorded in the data directory: {error}"),
         })
     }
 }

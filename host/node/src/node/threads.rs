@@ -99,7 +99,7 @@ impl Threads {
     pub(crate) fn end(self, ending: LoopExit) -> Result<(), Halt> {
         let Threads { persist, running, threads, .. } = self;
         drop(running);
-        if let LoopExit::Stopped | LoopExit::Removed(_) = ending {
+        if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Ordered(..) = ending {
             // An error means that the thread has already ended.
             persist.send(PersistJob::Last).ok();
         }
@@ -112,13 +112,16 @@ impl Threads {
         match ending {
             LoopExit::Halted(halt) => Err(halt),
             LoopExit::Removed(reason) => Err(Halt { kind: HaltKind::Removed, reason }),
-            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) if broken => {
-                Err(Halt {
-                    kind: HaltKind::Machine,
-                    reason: "a worker thread panicked; the reason is in the log above".into(),
-                })
-            }
-            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) => Ok(()),
+            _ if broken => Err(Halt {
+                kind: HaltKind::Machine,
+                reason: "a worker thread panicked; the reason is in the log above".into(),
+            }),
+            LoopExit::Stopped
+            | LoopExit::Killed
+            | LoopExit::Diverged(_)
+            | LoopExit::Damaged(_)
+            | LoopExit::LostEntries
+            | LoopExit::Ordered(..) => Ok(()),
         }
     }
 }

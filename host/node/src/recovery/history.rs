@@ -1,13 +1,14 @@
 //! Where the log of a new history begins.
 //!
-//! `backup restore` and `recover apply` cut a history off and continue it differently. Clients may
-//! still have indexes from the part that was lost: a position in the changes, or the number of a
-//! session or watcher. The new history must not use these indexes again, and nobody knows where the
+//! `backup restore`, `recover apply` and `standby promote` cut a history off and continue it differently.
+//! Clients may still have indexes from the part that was lost: a position in the changes, or the number
+//! of a session or watcher. The new history must not use these indexes again, and nobody knows where the
 //! lost part ended. So it begins at the number of microseconds since 1970. No cluster writes a
 //! million entries per second, so this is above the indexes of all earlier histories, including
 //! other ones that were restored from the same backup.
 
 use outboard_raft::Index;
+use outboard_wire::lineage::EntryId;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The smallest gap between two histories. It matters if the clock is behind.
@@ -19,6 +20,11 @@ const TIME_US_MAX: u64 = 1 << 52;
 /// Returns the first index of a history that begins now, after the entry `last` of an earlier one.
 pub(crate) fn first_index(last: Index) -> Index {
     first_index_at(last, SystemTime::now())
+}
+
+/// Returns the first entry of a history that begins now in this term, after the entry `last`.
+pub fn first_entry(last: EntryId, term: u64) -> EntryId {
+    EntryId { index: first_index(Index(last.index)).0, term }
 }
 
 fn first_index_at(last: Index, now: SystemTime) -> Index {

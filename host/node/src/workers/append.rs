@@ -13,7 +13,6 @@ use outboard_raft::{Entry, Envelope, Index, LogAnswer, LogPurpose, LogRequest, P
 use outboard_replica::event::Event;
 use outboard_replica::jobs::{AppendJob, CommittedRead, Unreadable};
 use outboard_replica::settings::Durability;
-use outboard_state::{Halt, HaltKind};
 use outboard_store::Activity;
 use outboard_wal::{Wal, WalError};
 use outboard_wire::metrics::Metrics;
@@ -99,7 +98,7 @@ impl AppendWorker {
             AppendJob::ClearLoss => self.flush().and_then(|()| self.wal.clear_loss()),
             AppendJob::RecordLoss { reason, at_ms } => {
                 self.wal.record_loss(at_ms, None)?;
-                self.loop_sender.send(LoopMessage::Halt(Halt { kind: HaltKind::Corruption, reason }));
+                self.loop_sender.send(LoopMessage::LostEntries(reason));
                 Ok(())
             }
             AppendJob::CheckSegment(segment) => self.check(segment).map(drop),

@@ -55,6 +55,7 @@ use crate::action::{Action, OwnerAction};
 use crate::elections::{self, Elections};
 use crate::event::{ApplyReport, Event, ListenerRequest, Now};
 use crate::jobs::{AppendJob, ApplyJob, RunningReads};
+use crate::relay::RelayRoute;
 use crate::reply::{ForwardedAnswer, OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
 use duties::Duties;
@@ -99,8 +100,9 @@ impl Core {
     /// the node, which is higher than in all earlier runs.
     pub fn new(raft: Raft, machine: &StateMachine, epoch: u64, settings: CoreSettings) -> Core {
         let elections = Elections::new(&raft);
-        let node = NodeState::new(raft, machine, &settings);
+        let mut node = NodeState::new(raft, machine, &settings);
         let duties = Duties::new(&node, machine, &settings);
+        upkeep::check_fit_to_lead(&mut node, &duties);
         let CoreSettings { cluster, durability, .. } = settings;
         let facts = StatusFacts { cluster, durability, usage: machine.usage(), rejected: 0 };
         let mut server = Server::new(node, machine, epoch);
@@ -128,6 +130,14 @@ impl Core {
             Event::PeerStopped(peer) => {
                 duties.listeners.on_peer_stopped(peer);
                 node.raft.on_peer_stopped(peer);
+            }
+            Event::Disowned(is_disowned) => {
+                duties.lineage.is_disowned = is_disowned;
+                upkeep::check_lineage(server, handlers, duties, out);
+            }
+            Event::Superseded => {
+                duties.lineage.on_superseded(node);
+                upkeep::check_lineage(server, handlers, duties, out);
             }
             Event::Request { request, encoded, owner, actor, reply } => {
                 self.router(out).on_request(request, encoded, (owner, actor), reply)
@@ -354,7 +364,14 @@ impl Core {
         let is_pulse = self.ticks.is_multiple_of(STATE_HASH_TICKS);
         self.ticks = self.ticks.wrapping_add(1);
         let Core { server, duties, handlers, elections, .. } = self;
+        if duties.lineage.on_tick(&server.node) {
+            elections.reset_delay();
+        }
+        upkeep::check_lineage(server, handlers, duties, out);
         let node = &mut server.node;
+        if node.lifecycle.has_ended() {
+            return;
+        }
         handlers.local.facts.rejected = refused;
         if duties.health.passes_tick() && duties.limits.passes_tick(node) {
             node.raft.tick();
@@ -363,7 +380,6 @@ impl Core {
         out.extend(node.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         node.clock.on_tick(&node.raft.membership().voters, node.now);
         node.lifecycle.on_tick(node.now, !node.connected_peers.is_empty());
-        upkeep::check_log_readable(node, duties);
         handlers.on_tick(server, is_pulse, out);
         handlers.local.finish(&server.node, duties, true, &mut server.replies);
         Router { server, handlers, duties, out }.resume_postponed();
@@ -386,6 +402,8 @@ impl Core {
         let Core { server, duties, handlers, .. } = self;
         let node = &mut server.node;
         match message {
+            // The log of a node that is about to be promoted must stay as the plan has seen it.
+            _ if duties.standbys.order.is_some() || !duties.lineage.admits(node, from, &message) => {}
             PeerMessage::Raft(_) if duties.limits.may_be_too_small_to_join(node, from) => {}
             PeerMessage::Raft(envelope) if !duties.health.may_receive(&envelope, node.raft.persist_waited_ticks()) => {}
             PeerMessage::Raft(envelope) => on_envelope(node, envelope, out),
@@ -431,6 +449,7 @@ impl Core {
             PeerMessage::Program(program) => {
                 node.format_levels.on_program(from, &program);
                 duties.listeners.on_program(from, &program);
+                duties.lineage.send_report(node, from, out);
                 duties.limits.send_capacity(node, from, out);
             }
             PeerMessage::Capacity(capacity) => {
@@ -441,6 +460,17 @@ impl Core {
                     shutdown::end(server, handlers, reason, out);
                 }
             }
+            PeerMessage::Lineage(report) => {
+                duties.lineage.on_report(node, from, report, out);
+                upkeep::check_lineage(server, handlers, duties, out);
+            }
+            PeerMessage::Standby(news) => duties.standbys.on_news(node, from, news),
+            PeerMessage::Relay { after, append } => match duties.standbys.relay.complete(after, append) {
+                Some(append) if append.to == node.raft.id() => self.on_peer(from, PeerMessage::Raft(append), out),
+                Some(append) => out.push(Action::SendPeer { to: append.to, message: PeerMessage::Relayed(append) }),
+                None => {}
+            },
+            PeerMessage::Relayed(append) => self.on_peer(append.from, PeerMessage::Raft(append), out),
             PeerMessage::Claims(entries) => duties.due_returns.on_claims(&entries),
             PeerMessage::ReceivingSnapshot(index) => duties.log.holds.on_receiving(from, index, node.now.mono_us),
             PeerMessage::StillWorking { client } => handlers.on_still_working(server, client),
@@ -464,6 +494,7 @@ impl Core {
         duties.listeners.on_peer_up(peer, node.now.mono_us);
         out.push(node.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(node.format_levels.own_program()) });
+        duties.lineage.send_report(node, peer, out);
         // The peer's program may have arrived before this node could answer.
         duties.limits.send_capacity(node, peer, out);
     }
@@ -478,6 +509,7 @@ impl Core {
         }
         node.format_levels.on_peer_down(peer);
         duties.limits.on_peer_down(peer);
+        duties.lineage.on_peer_down(peer);
         node.raft.on_unreachable(peer);
         elections::notice_disconnection(&mut node.raft, peer);
         handlers.on_peer_lost(server, peer);
@@ -495,6 +527,7 @@ impl Core {
             handlers.forwarder.answer_awaited(&server.node, &mut server.replies);
         }
         server.node.clock.on_applied(report.time_ms, report.behind_ms, server.node.now);
+        duties.standbys.applied_ms = report.time_ms;
         if report.may_have_stepped_back {
             time_step::on_time_step(&mut server.node, &mut handlers.reads, out);
         }
@@ -507,10 +540,12 @@ impl Core {
             if component.as_ref().map(|new| new.digest()) != server.node.component.as_ref().map(|old| old.digest()) {
                 handlers.waiters.forget_wakes(report.index.0, server.node.now.mono_us, &mut server.replies);
             }
-            // A node that restarts without a leader has only the users and the addresses in its tables.
+            // A node that restarts without a leader has only the users and the members in its tables.
             let known = server.node.control.directory.iter().map(|it| &it.1.address);
             let has_moved = control.directory.iter().map(|it| &it.1.address).ne(known);
-            if has_moved || control.redis_users.revision != server.node.control.redis_users.revision {
+            let has_other_members = control.directory.changes() != server.node.control.directory.changes();
+            let has_other_users = control.redis_users.revision != server.node.control.redis_users.revision;
+            if has_moved || has_other_members || has_other_users {
                 out.push(Action::PersistTables);
             }
             if server.node.read_lease.on_format_level(control.format_level, report.index) {
@@ -565,6 +600,11 @@ impl Core {
     /// The Raft state of this node.
     pub fn raft(&self) -> &Raft {
         &self.server.node.raft
+    }
+
+    /// The way on which this leader sends entries to the standbys, if it is not the direct one.
+    pub fn relay_route(&self) -> Option<RelayRoute> {
+        self.duties.standbys.relay_route(&self.server.node)
     }
 
     /// Whether this node would confirm a read with its read lease at this time.
@@ -669,7 +709,7 @@ impl Core {
 }
 
 /// Passes a Raft message to Raft, unless it shows that this node has lost a part of its log.
-/// The node then records the loss and halts.
+/// The node then records the loss and restarts.
 fn on_envelope(node: &mut NodeState, envelope: Envelope, out: &mut Vec<Action>) {
     // Messages of removed nodes are ignored. Messages of unknown nodes are not: the sender may
     // be the leader, added by entries that this node has not received yet.
@@ -680,7 +720,7 @@ fn on_envelope(node: &mut NodeState, envelope: Envelope, out: &mut Vec<Action>) 
         node.lifecycle.end();
         let reason = format!(
             "the log ends at {}, but this node has acknowledged later entries to the leader, {}: the data \
-             directory is an older copy, or was emptied. Start the node again; its acknowledgements do not count \
+             directory is an older copy, or was emptied. The node restarts; its acknowledgements do not count \
              until peers restore the lost data",
             node.raft.last(),
             envelope.from

@@ -206,6 +206,18 @@ impl NodeState {
         self.raft.role() == RoleKind::Leader
     }
 
+    /// Whether this node can elect itself.
+    pub(super) fn is_only_voter(&self) -> bool {
+        let membership = self.raft.membership();
+        membership.voters.iter().eq([&self.raft.id()]) && !membership.is_joint() && !self.raft.is_suspended()
+    }
+
+    /// The last entry that this node has applied.
+    pub(super) fn applied_position(&self) -> Position {
+        let index = self.raft.applied();
+        self.raft.term_at(index).map_or(self.raft.base(), |term| Position { index, term })
+    }
+
     /// Whether this leader has applied all entries of earlier leaders.
     pub(super) fn has_applied_earlier_terms(&self) -> bool {
         self.raft.term_at(self.raft.applied()) == Some(self.raft.term())

@@ -20,7 +20,7 @@ use std::cmp::Reverse;
 
 /// A request that finds no ready voter is answered this long before its deadline, so that its client
 /// learns the reason. In microseconds.
-const REASON_US: u64 = 250_000;
+pub(super) const REASON_US: u64 = 250_000;
 
 /// Takes the next steps of all planned changes.
 pub(super) fn advance(

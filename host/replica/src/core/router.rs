@@ -14,6 +14,7 @@
 //! changes nothing.
 
 use super::duties::Duties;
+use super::duties::lineage::SUPERSEDED;
 use super::duties::state_check::ISOLATED;
 use super::handlers::{Handlers, admin, forwarding, reads, updates, waiting};
 use super::node::Leader;
@@ -67,6 +68,10 @@ impl Router<'_> {
         let Request { timeout_ms, body } = request;
         if self.handlers.len(self.server) >= PENDING_REQUESTS_MAX {
             return self.server.replies.push(reply, Response::Overloaded);
+        }
+        // Not even its status is of use, and the client may know a node of the promoted cluster.
+        if self.duties.lineage.is_superseded() && !matches!(body, RequestBody::Local(LocalRequest::Standby(_))) {
+            return self.server.replies.push(reply, Response::NotDone(SUPERSEDED.into()));
         }
         let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
         if self.duties.state_check.is_isolated() && !is_status {

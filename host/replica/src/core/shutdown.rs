@@ -66,7 +66,8 @@ pub(super) fn remedy(server: &mut Server, handlers: &mut Handlers, remedy: Optio
 pub(super) fn end(server: &mut Server, handlers: &mut Handlers, reason: StopReason, out: &mut Vec<Action>) {
     let why = match reason {
         StopReason::Removed(_) => "this node was removed from the cluster",
-        StopReason::Stopped | StopReason::TooLittleMemory(_) => "the node is stopping",
+        StopReason::Stopped | StopReason::TooLittleMemory(_) | StopReason::Fenced(_) => "the node is stopping",
+        StopReason::Ordered { .. } => "the node is restarting",
         StopReason::Diverged(_) | StopReason::Damaged(_) | StopReason::LastCopyDamaged(_) => ISOLATED,
     };
     server.node.lifecycle.end();

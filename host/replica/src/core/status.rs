@@ -206,6 +206,7 @@ impl Status<'_> {
             housekeeping_faults: duties.housekeeping.faults().count(),
             faults: duties.health.member_faults(node),
             members: node.control.directory.iter().map(|(node, member)| (node.0, member.name.clone())).collect(),
+            standby: duties.standbys.report(node, &duties.lineage),
             disk_wait_ms: duties.health.own().wait_ms,
             pending,
             write_queue_bytes,

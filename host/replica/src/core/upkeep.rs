@@ -14,7 +14,7 @@ use crate::jobs::AppendJob;
 use crate::offer::{Offer, OfferAnswer};
 use crate::pending::write::blobs;
 use crate::reply::{OwnRequest, ReplyHandle};
-use outboard_raft::{Membership, Position, SnapshotMeta};
+use outboard_raft::{Membership, Position, RoleKind, SnapshotMeta};
 use outboard_wire::Blob;
 use outboard_wire::command::Command;
 use outboard_wire::peer::PeerMessage;
@@ -54,6 +54,7 @@ pub(super) fn on_tick(
     }
     duties.observations.on_tick(&server.node);
     duties.succession.on_tick(&server.node, out);
+    duties.standbys.on_tick(&server.node);
     if duties.housekeeping.update_parts(&server.node) {
         let tasks = duties.housekeeping.on_tick(server.node.now, server.node.log_time_ms());
         run_housekeeping(server, reads, tasks, &mut duties.housekeeping, out);
@@ -84,6 +85,8 @@ pub(super) fn claim_replies(node: &NodeState, duties: &mut Duties, out: &mut Vec
 /// The work of every second.
 pub(super) fn on_pulse(server: &mut Server, handlers: &mut Handlers, duties: &mut Duties, out: &mut Vec<Action>) {
     duties.repeat_program(&server.node, out);
+    server.node.connected_peers.iter().for_each(|peer| duties.lineage.send_report(&server.node, *peer, out));
+    duties.standbys.send_news(&server.node, out);
     duties.state_check.send_state_hashes(&server.node, out);
     shutdown::remedy(server, handlers, duties.state_check.check_state(&server.node, out), out);
     let node = &mut server.node;
@@ -147,15 +150,33 @@ pub(super) fn answer_offer(
     out.push(Action::Owner(OwnerAction::AnswerOffer(answer)));
 }
 
+/// Lets this node lead or not, by what it knows about the histories of its peers, or ends it.
+pub(super) fn check_lineage(server: &mut Server, handlers: &mut Handlers, duties: &mut Duties, out: &mut Vec<Action>) {
+    let ending = duties.standbys.order.take().or_else(|| duties.lineage.judge(&server.node));
+    check_fit_to_lead(&mut server.node, duties);
+    if duties.lineage.is_superseded() {
+        server.node.lifecycle.retire(server.node.now);
+    }
+    if let Some(reason) = ending {
+        shutdown::end(server, handlers, reason, out);
+    }
+}
+
 /// Steps down if this node cannot supply the log or the state that followers need.
 ///
 /// Damaged entries that are committed are dropped once the tables contain them. Later entries
 /// may be needed by followers, and this node cannot send them. A node with a wrong state also
-/// steps down, after it has tried to transfer leadership.
-pub(super) fn check_log_readable(node: &mut NodeState, duties: &Duties) {
+/// steps down, after it has tried to transfer leadership, and so does one that may be an old copy.
+pub(super) fn check_fit_to_lead(node: &mut NodeState, duties: &Duties) {
     let is_damaged = duties.log.damage().is_some_and(|damage| damage.upto > node.raft.commit());
     if is_damaged && node.is_leader() {
         tracing::warn!("stepping down: the damaged part of the log contains uncommitted entries");
     }
-    node.raft.on_log_unreadable(is_damaged || duties.state_check.is_isolated() && !node.raft.is_transferring());
+    let is_wrong = duties.state_check.is_isolated() && !node.raft.is_transferring();
+    node.raft.on_log_unreadable(is_damaged || is_wrong || duties.lineage.abstains());
+
+    // The only voter does not have to wait for a leader.
+    if node.is_only_voter() && node.raft.role() == RoleKind::Follower && node.raft.leader().is_none() {
+        node.raft.campaign();
+    }
 }

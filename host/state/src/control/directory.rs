@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MEMBERS: Table = Table::control(5);
 /// Key of the next node number.
 const NEXT: &[u8] = b"next";
+/// Key of the number of memberships.
+const MEMBERSHIPS: &[u8] = b"memberships";
 
 /// The nodes that the cluster was created with.
 pub type InitialMembers = BTreeMap<NodeId, Member>;
@@ -39,7 +41,8 @@ pub struct DirectoryEntry {
     pub name: String,
     /// Where others reach it, as `host:port`.
     pub address: String,
-    /// The role that the node gets when it is added to the membership.
+    /// The role that the node gets when it is added to the membership. Later, it only tells whether
+    /// the node is a standby.
     pub role: NodeRole,
 }
 
@@ -48,6 +51,8 @@ pub struct DirectoryEntry {
 pub struct Directory {
     nodes: BTreeMap<NodeId, DirectoryEntry>,
     next: u64,
+    /// The number of memberships that were applied since format level 9.
+    memberships: u64,
     /// Whether the directory is stored in the tables. Until its first change, it is not.
     stored: bool,
 }
@@ -69,7 +74,7 @@ impl Directory {
             (*node, DirectoryEntry { name, address, role: NodeRole::Voter })
         };
         let next = initial_members.last_key_value().map_or(1, |(node, _)| node.0 + 1);
-        Directory { nodes: initial_members.iter().map(entry).collect(), next, stored: false }
+        Directory { nodes: initial_members.iter().map(entry).collect(), next, memberships: 0, stored: false }
     }
 
     /// Loads the directory from the tables.
@@ -78,6 +83,10 @@ impl Directory {
         for (key, value) in read_all(view, MEMBERS)? {
             if &key[..] == NEXT {
                 directory.next = number_of(&value).ok_or_else(|| damaged("next node's number"))?;
+                continue;
+            }
+            if &key[..] == MEMBERSHIPS {
+                directory.memberships = number_of(&value).ok_or_else(|| damaged("number of memberships"))?;
                 continue;
             }
             let node = number_of(&key).ok_or_else(|| damaged("address book"))?;
@@ -118,6 +127,23 @@ impl Directory {
     /// Whether a node with this number was admitted and later removed.
     pub fn is_removed(&self, node: NodeId) -> bool {
         node.0 < self.next && !self.nodes.contains_key(&node)
+    }
+
+    /// Whether a node is a standby.
+    pub fn is_standby(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|entry| entry.role == NodeRole::Standby)
+    }
+
+    /// The standbys, in ascending order.
+    pub fn standbys(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes().filter(|node| self.is_standby(*node))
+    }
+
+    /// How often a node was admitted or removed, or the membership has changed. It never falls.
+    pub fn changes(&self) -> u64 {
+        let admitted = self.next.saturating_sub(1);
+        let removed = admitted.saturating_sub(self.nodes.len() as u64);
+        admitted + removed + self.memberships
     }
 
     /// Adds a node and assigns its number.
@@ -215,7 +241,15 @@ impl Directory {
         Ok(())
     }
 
-    /// Removes the nodes that have left the membership.
+    /// Counts a new membership.
+    pub(crate) fn count_membership(&mut self, txn: &mut Transaction) -> Result<(), StoreError> {
+        self.store_initial_members(txn)?;
+        self.memberships += 1;
+        put_record(txn, MEMBERS, MEMBERSHIPS, key_of(self.memberships).to_vec())
+    }
+
+    /// Removes the nodes that have left the membership. A standby that gets a vote is no longer one,
+    /// and the voters that lose their votes in the same step become standbys.
     pub(crate) fn on_membership(
         &mut self,
         before: &Membership,
@@ -224,6 +258,16 @@ impl Directory {
     ) -> Result<(), StoreError> {
         for node in before.members().difference(&after.members()) {
             self.remove(*node, txn)?;
+        }
+
+        let promoted: Vec<NodeId> = self.standbys().filter(|node| after.voters.contains(node)).collect();
+        let demoted = before.voters.difference(&after.voters).filter(|_| !promoted.is_empty());
+        let promotions = promoted.iter().map(|node| (node, NodeRole::Voter));
+        for (node, role) in promotions.chain(demoted.map(|node| (node, NodeRole::Standby))) {
+            if let Some(entry) = self.nodes.get_mut(node) {
+                entry.role = role;
+                put(*node, entry, txn)?;
+            }
         }
         Ok(())
     }

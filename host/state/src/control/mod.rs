@@ -18,6 +18,7 @@
 //! | 4 | watcher (8 bytes, big-endian) | watcher: owner, last use, hashes of its keys |
 //! | 5 | node (8 bytes, big-endian) | node: name, address, intended role ([`Directory`]) |
 //! | 5 | `next` | the next node number (8 bytes, big-endian) |
+//! | 5 | `memberships` | the number of memberships since format level 9 (8 bytes, big-endian) |
 //! | 6 | token (8 bytes, big-endian) | `TokenRecord` ([`AccessState`]) |
 //! | 7 | name of the client | client: role, whether it is revoked |
 //! | 8 | first index (8 bytes, big-endian) | `EngineChange`: engines, progress, end |
@@ -38,9 +39,9 @@
 //! | 17 | page (8 bytes, big-endian) | the [`job_ids`] of the latest pops |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
-//! Every value begins with a byte for the version of the record, except `next`, `generation`, the
-//! counts of subscribers and the parts of returns, whose formats never change. Enums are stored as explicit numbers.
-//! `formats.rs` checks the stored bytes of all records.
+//! Every value begins with a byte for the version of the record, except `next`, `memberships`,
+//! `generation`, the counts of subscribers and the parts of returns, whose formats never change. Enums are
+//! stored as explicit numbers. `formats.rs` checks the stored bytes of all records.
 //!
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.

@@ -7,6 +7,7 @@ use outboard_raft::{Membership, NodeId};
 use outboard_store::Transaction;
 use outboard_wire::access::{AccessCommand, AnyRole};
 use outboard_wire::client::Response;
+use outboard_wire::level::Feature;
 use std::sync::Arc;
 
 /// Applies a committed membership: removes the nodes that left it from the directory, and their
@@ -14,6 +15,9 @@ use std::sync::Arc;
 pub(super) fn on_membership(state: &mut Replicated, membership: &Membership, batch: &mut Batch) -> Result<(), Halt> {
     let directory = Arc::make_mut(&mut state.control.directory);
     directory.on_membership(&state.applied.membership, membership, &mut batch.txn)?;
+    if state.applied.has(Feature::Lineage) {
+        directory.count_membership(&mut batch.txn)?;
+    }
     for node in state.applied.membership.members().difference(&membership.members()) {
         state.control.remove_readiness(*node, &mut batch.txn)?;
     }

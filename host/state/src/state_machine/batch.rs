@@ -285,6 +285,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::Queues(_)
+        | Response::Standby(_)
         | Response::Conditions(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => unreachable!("this response is never the outcome of an entry"),

@@ -16,6 +16,7 @@ impl RequestBody {
             RequestBody::Command(request) | RequestBody::IncidentalRead(request) => needs(request.command().name()),
             RequestBody::Transaction(request) => request.commands().any(|command| needs(command.name())),
             RequestBody::Admin(_)
+            | RequestBody::Local(crate::client::LocalRequest::Standby(_))
             | RequestBody::Update(
                 UpdateRequest::Access(_)
                 | UpdateRequest::EngineStage(_)

@@ -188,6 +188,16 @@ groups:
         annotations:
           summary: 'The nodes of {{ $labels.job }} belong to different clusters'
           description: 'Each cluster accepts writes of its own. See outboard explain OB6006.'
+      - alert: OutboardStandbyBehind
+        expr: >-
+          min by (job) (outboard_standby_lag_seconds) > 10
+            or (max by (job) (outboard_standbys) > 0 unless min by (job) (outboard_standby_lag_seconds))
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The standby of {{ $labels.job }} lacks writes'
+          description: 'The loss of the region would lose more than 10 seconds. outboard status shows how much.'
       - alert: OutboardKeysVanished
         expr: >-
           sum by (job, instance) (outboard_keys) < 0.1 * (sum by (job, instance) (outboard_keys offset 10m) > 1000)

@@ -68,12 +68,13 @@ async fn follow_laggards(
 async fn besides_members(client: &Client, status: &ClusterStatus) -> Details {
     let patience = |usual| if Health::of(status) == Health::Healthy { usual } else { UNHEALTHY_TIMEOUT };
     let of_leader = status.leader().map(|_| patience(Duration::MAX));
-    let (housekeeping, time, unopened, repairs, limits, modules, archives) = tokio::join!(
+    let (housekeeping, time, unopened, repairs, limits, standby, modules, archives) = tokio::join!(
         answer(of_leader, client.housekeeping_faults()),
         answer(of_leader, client.log_time()),
         answer(cluster::engine(status).map(|_| patience(client.options().timeout)), client.engine_open_failure()),
         repairs(client, status),
         answer(Some(patience(Duration::MAX)), client.limits()),
+        answer(Some(patience(Duration::MAX)), client.standby_report()),
         answer(Some(patience(Duration::MAX)), client.module_report(Consistency::Stale)),
         timeout(patience(Duration::MAX), client.archives())
     );
@@ -81,7 +82,7 @@ async fn besides_members(client: &Client, status: &ClusterStatus) -> Details {
     let archives = archives.ok().filter(|listed| listed.is_ok() || Health::of(status) == Health::Healthy);
     let archives = archives.map(|listed| listed.map(|list| list.archives).map_err(|error| error.to_string()));
     let unopened = unopened.flatten();
-    Details { housekeeping, time, unopened, repairs, limits, triggers, archives, ..Details::default() }
+    Details { housekeeping, time, unopened, repairs, limits, standby, triggers, archives, ..Details::default() }
 }
 
 /// The answer, if it comes within a time. Without a time, the request is not sent.

@@ -3,13 +3,14 @@
 use super::cluster::{self, name_of};
 use super::conditions::{self, Laggard};
 use super::repairs::Repairs;
-use super::{archives, limits, time, triggers};
+use super::{archives, limits, standbys, time, triggers};
 use crate::error::{CliError, Code};
 use crate::units;
 use outboard_client::archives::ArchiveStatus;
 use outboard_client::{HousekeepingFault, MemberFault, TriggerReport};
 use outboard_wire::condition::Condition;
 use outboard_wire::entry_limits::LimitsReport;
+use outboard_wire::standby::StandbyReport;
 use outboard_wire::status::{
     ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
 };
@@ -30,6 +31,7 @@ pub(crate) struct Details {
     pub(crate) unopened: Option<String>,
     pub(crate) repairs: Repairs,
     pub(crate) limits: Option<LimitsReport>,
+    pub(crate) standby: Option<StandbyReport>,
     pub(crate) triggers: Option<Vec<TriggerReport>>,
     /// The archives, or why an otherwise healthy cluster has not listed them.
     pub(crate) archives: Option<Result<Vec<ArchiveStatus>, String>>,
@@ -66,6 +68,7 @@ impl Details {
         faults
             .chain(self.laggards.iter().map(|laggard| laggard.alarm(status)))
             .chain(conditions::above_maxmemory(status, &self.conditions))
+            .chain(self.standby.as_ref().and_then(standbys::alarm))
             .chain(unopened)
             .chain(time::warning(self.time))
             .chain(repairs)

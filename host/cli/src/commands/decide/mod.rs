@@ -7,6 +7,7 @@
 //! | `checks` | whether the trial and the check of all records permit a switch |
 //! | `tables`, `commands`, `modules`, `route`, `versions` | how two engines differ |
 //! | `repairs`, `limits`, `time`, `triggers`, `archives` | the findings of `status` beyond the state of the nodes |
+//! | `standbys` | how much the loss of a region would lose |
 //! | `conditions` | which members are not up to date, or refuse writes |
 //! | `messages`, `silence` | which messages of the engine are new, and whether a member is dead |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
@@ -26,6 +27,7 @@ pub(crate) mod repairs;
 pub(crate) mod rollback;
 pub(crate) mod route;
 pub(crate) mod silence;
+pub(crate) mod standbys;
 pub(crate) mod tables;
 pub(crate) mod time;
 pub(crate) mod triggers;

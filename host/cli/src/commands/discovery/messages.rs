@@ -84,6 +84,8 @@ pub(crate) struct View {
     pub(crate) voters: usize,
     /// The names of the voters and the learners.
     pub(crate) members: Vec<String>,
+    /// The port on which other nodes reach it. Earlier releases do not tell.
+    pub(crate) port: Option<u16>,
 }
 
 impl Member {

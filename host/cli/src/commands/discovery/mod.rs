@@ -8,11 +8,14 @@
 //!
 //! A node with `--peers` never decides to create a cluster or to give up data that the cluster may
 //! need, because it cannot tell a first start from the loss of all volumes. Those are orders, which
-//! take a second secret. `outboard kubernetes apply` gives them.
+//! take a second secret. `outboard kubernetes apply` gives them. The exception is a node that restores
+//! from its own archive, because the archive tells the two apart.
 //!
 //! | module | job |
 //! | --- | --- |
 //! | `waiting` | a node without data waits until it can join, or is told to create the cluster |
+//! | `resuming` | the first of the empty nodes restores the cluster from its archive |
+//! | `introductions` | a node with data learns where the members of today listen |
 //! | `recovery` | a survivor is told to recover the cluster |
 //! | `port` | answers requests, on a thread of its own |
 //! | `sponsor` | lets a node in |
@@ -23,13 +26,16 @@
 //! Tests with processes are in `tests/processes/deploying`.
 
 mod args;
+mod introductions;
 pub(crate) mod messages;
 mod port;
 pub(crate) mod recovery;
+mod resuming;
 mod sponsor;
 pub(crate) mod survey;
 mod waiting;
 
 pub(crate) use args::{DiscoveryArgs, parse_secret, read_secret};
+pub(crate) use introductions::introduce_peers;
 pub(crate) use port::Port;
 pub(crate) use waiting::{Arrival, Waiting, must_wait};

@@ -183,13 +183,17 @@ impl Shared {
     fn greet(&self) -> Greeting {
         let mut greeting = self.greeting.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let (Standing::Member(member), Some(gateway)) = (&mut greeting.standing, self.gateway.get()) {
-            member.view = gateway.report().map(|(report, ..)| View {
+            let report = gateway.report().map(|(report, ..)| report);
+            // The promotion of a standby does not end the process.
+            member.incarnation = report.as_ref().map_or(member.incarnation, |report| report.standby.incarnation);
+            member.view = report.map(|report| View {
                 has_leader: report.status.leader.is_some(),
                 is_voter: report.is_voter,
                 is_intact: !report.status.suspended && report.status.damage.is_none(),
                 last: (report.log_last_term, report.status.log_last),
                 voters: report.voters,
                 members: report.members.iter().map(|(_, name)| name.clone()).collect(),
+                port: report.status.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()),
             });
         }
         greeting

@@ -15,7 +15,7 @@ use crate::remote::session::poll;
 use outboard_client::{Client, Context};
 use outboard_identity::Authority;
 use outboard_node::formation;
-use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
+use outboard_wire::access::{MemberChange, MemberInfo, NodeRole, TokenPurpose};
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,6 +49,10 @@ impl Sponsor {
         for old in &members {
             check_dead(&client, old).await?;
         }
+        let role = match members.first() {
+            Some(old) => token::role_of_successor(&client, old).await?,
+            None => NodeRole::Voter,
+        };
         for old in &members {
             // The leader refuses this if no majority would remain.
             client.change_members(MemberChange::Remove { node: old.node }, false, false).await?;
@@ -60,9 +64,7 @@ impl Sponsor {
             // Somebody may have revoked it already.
             client.revoke_token(earlier).await.ok();
         }
-        let was_learner = members.first().is_some_and(|old| old.state == MemberState::Learner);
-        let purpose = TokenPurpose::Node(if was_learner { NodeRole::Learner } else { NodeRole::Voter });
-        let token = token::create(&client, &context, purpose, TOKEN_TTL, 1).await?;
+        let token = token::create(&client, &context, TokenPurpose::Node(role), TOKEN_TTL, 1).await?;
         self.tokens.insert(address.to_owned(), token.id().0);
         Ok(Admission { token: token.reveal(), seed: context.endpoints[0].clone() })
     }

@@ -129,6 +129,7 @@ mod tests {
                 last: (1, word[..1].parse().unwrap_or(9)),
                 voters: words.iter().filter(|word| !word.contains('L')).count(),
                 members: members.clone(),
+                port: None,
             };
             let cluster = if word.contains('*') { "other" } else { "c" }.to_owned();
             let view = (!word.contains('S')).then_some(view);

@@ -32,6 +32,9 @@ pub(crate) struct AddArgs {
     /// Add the node as a learner, without a vote
     #[arg(long)]
     learner: bool,
+    /// Add the node as a standby, which is a learner in another region that can be promoted
+    #[arg(long, conflicts_with = "learner")]
+    standby: bool,
     /// Check the request; create nothing
     #[arg(long)]
     dry_run: bool,
@@ -39,7 +42,11 @@ pub(crate) struct AddArgs {
 
 pub(super) async fn run(global: &Global, args: AddArgs, out: &mut Output) -> Result<(), CliError> {
     let (name, address) = &args.node;
-    let wish = if args.learner { NodeRole::Learner } else { NodeRole::Voter };
+    let wish = match (args.standby, args.learner) {
+        (true, _) => NodeRole::Standby,
+        (false, true) => NodeRole::Learner,
+        (false, false) => NodeRole::Voter,
+    };
     new_node::check_vacant(&args.out)?;
     let context = session::context(global)?;
     let client = session::connect(global).await?;

@@ -47,7 +47,7 @@ fn is_visible(members: &[MemberInfo], change: MemberChange) -> bool {
         MemberChange::Remove { node } => state(node).is_none(),
         MemberChange::Demote { node } => state(node) == Some(MemberState::Learner),
         MemberChange::Promote { node } => is_wanted(state(node)),
-        MemberChange::Replace { new, .. } => is_wanted(state(new)),
+        MemberChange::Replace { new, .. } | MemberChange::Switch { to: new } => is_wanted(state(new)),
     }
 }
 
@@ -55,7 +55,7 @@ fn is_visible(members: &[MemberInfo], change: MemberChange) -> bool {
 pub(super) async fn wait(client: &Client, timeout: Duration, change: MemberChange) -> Result<bool, CliError> {
     let new = match change {
         MemberChange::Promote { node } => node,
-        MemberChange::Replace { new, .. } => new,
+        MemberChange::Replace { new, .. } | MemberChange::Switch { to: new } => new,
         MemberChange::Demote { .. } | MemberChange::Remove { .. } => return Ok(true),
     };
     let votes = |member: &MemberInfo| member.node == new && member.state == MemberState::Voter;

@@ -144,21 +144,28 @@ impl MemberAction {
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
-    let members = session::connect(global).await?.members().await.map_err(change_error)?;
+    let client = session::connect(global).await?;
+    let members = client.members().await.map_err(change_error)?;
     session::save_endpoints(global, &members);
+
+    // A node of an earlier release refuses the request, and has no standbys.
+    let standbys = client.standby_report().await.ok();
+    let is_standby = |it: &MemberInfo| standbys.as_ref().is_some_and(|report| report.is_standby(it.node));
+    let role = |it: &MemberInfo| role(it, &members, is_standby(it));
     let row = |member: &MemberInfo| {
         let reachable = if member.is_reachable { "yes" } else { "no" }.to_owned();
-        [member.name.clone(), role(member, &members), member.address.clone(), reachable, member.lag.to_string()]
+        [member.name.clone(), role(member), member.address.clone(), reachable, member.lag.to_string()]
     };
     let lines = table::titled(["NODE", "ROLE", "ADDRESS", "REACHABLE", ">LAG"], members.iter().map(row));
-    let members: Value = members.iter().map(|member| document(member, &members)).collect();
+    let members: Value = members.iter().map(|member| document(member, &role(member))).collect();
     out.report(lines, json!({ "$type": "members", "members": members }))
 }
 
-fn role(member: &MemberInfo, all: &[MemberInfo]) -> String {
+fn role(member: &MemberInfo, all: &[MemberInfo], is_standby: bool) -> String {
     match member.state {
         MemberState::Voter if member.leader => "leader".to_owned(),
         MemberState::Voter => "voter".to_owned(),
+        MemberState::Learner if is_standby => "standby".to_owned(),
         MemberState::Learner => "learner".to_owned(),
         MemberState::Enrolled => "enrolled".to_owned(),
         MemberState::Leaving => "leaving".to_owned(),
@@ -171,12 +178,12 @@ fn role(member: &MemberInfo, all: &[MemberInfo]) -> String {
     }
 }
 
-fn document(member: &MemberInfo, all: &[MemberInfo]) -> Value {
+fn document(member: &MemberInfo, role: &str) -> Value {
     json!({
         "id": member.node,
         "name": member.name,
         "address": member.address,
-        "role": role(member, all),
+        "role": role,
         "voter": matches!(member.state, MemberState::Voter | MemberState::Leaving),
         "leader": member.leader,
         "heard": member.is_reachable,
@@ -230,7 +237,7 @@ mod tests {
         assert_eq!(["#4", "n4", "n1"].map(|text| find(&all, text).map(|it| it.node).ok()), [Some(4), None, Some(1)]);
         assert_eq!(find(&all, "leader").map(|it| it.node).ok(), Some(1));
         assert_eq!(find(&all, "rome").expect_err("nobody").code, Code::UnknownNode);
-        assert_eq!((role(&all[0], &all), role(&all[1], &all)), ("leader".into(), "joining, replaces oslo".into()));
+        assert_eq!(all.each_ref().map(|member| role(member, &all, false)), ["leader", "joining, replaces oslo"]);
     }
 
     #[test]

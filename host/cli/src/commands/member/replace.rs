@@ -17,7 +17,7 @@ use crate::output::Output;
 use crate::remote::session;
 use clap::Args;
 use outboard_client::{Client, Context};
-use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
+use outboard_wire::access::{MemberChange, MemberInfo, NodeRole, TokenPurpose};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -49,7 +49,7 @@ pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -
     let (old, others) = find_dead(&client, args).await?;
     let (name, address) = (&old.name, args.address.as_ref().unwrap_or(&old.address));
     check_free(&others, name, address)?;
-    let role = if old.state == MemberState::Learner { NodeRole::Learner } else { NodeRole::Voter };
+    let role = token::role_of_successor(&client, &old).await?;
     let removal = MemberChange::Remove { node: old.node };
     request(&client, removal, ChangeFlags { dry_run: true, ..args.flags }).await?;
     let dir = args.out.as_ref().map(|dir| dir.display().to_string());
@@ -67,17 +67,17 @@ pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -
     let endpoints: Vec<String> = others.iter().map(|member| member.address.clone()).collect();
     let new = MemberInfo { address: address.clone(), ..old.clone() };
     session::save_endpoints(global, &[&others[..], &[new]].concat());
-    let learner = if role == NodeRole::Learner { " --learner" } else { "" };
+    let flag = if role == NodeRole::Voter { String::new() } else { format!(" --{}", TokenPurpose::Node(role)) };
     let unfinished = |error: CliError, help| error.with_context(&format!("{name} is removed, but")).help(help);
     let (line, next) = if let Some(dir) = &args.out {
         let context = Context::new(endpoints, context.credentials);
         let created = create_node(global, &client, &context, &(name.clone(), address.clone()), role, dir).await;
-        let again = format!("outboard member add {name}={address} --out {}{learner}", dir.display());
+        let again = format!("outboard member add {name}={address} --out {}{flag}", dir.display());
         created.map_err(|error| unfinished(error, again))?;
         (format!("a new {name} is enrolled"), format!("outboard start --data-dir {}", dir.display()))
     } else {
         let created = token::create(&client, &context, TokenPurpose::Node(role), TOKEN_TTL, 1).await;
-        let token = created.map_err(|error| unfinished(error, format!("outboard token create{learner}")))?.reveal();
+        let token = created.map_err(|error| unfinished(error, format!("outboard token create{flag}")))?.reveal();
         let seed = &endpoints[0];
         (document["token"], document["join"]) = (json!(token), json!(seed));
         let next = format!("outboard join {seed} {token} --name {name} --advertise {address} --data-dir DIR");

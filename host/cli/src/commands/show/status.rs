@@ -8,6 +8,7 @@ use crate::output::{json, table};
 use crate::units;
 use outboard_client::{CatchUpStage, HousekeepingFault, MemberFault};
 use outboard_wire::report::Repair;
+use outboard_wire::standby::StandbyReport;
 use outboard_wire::status::{ClusterStatus, Divergence, DivergenceStage, MemberStatus, NodeStatus, StateComparison};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -37,13 +38,14 @@ pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
     }
     lines.extend(engines::update(status).map(|(text, _)| text));
     lines.extend(details.archives.iter().flatten().flat_map(|all| archives::summaries(all)));
+    lines.extend(details.standby.as_ref().and_then(decide::standbys::summary));
     lines.extend(health::problems(status, &details.repairs));
     lines.extend(details.alarms(status));
     lines.extend(details.repairs.repeated(status).map(|_| ADVICE.to_owned()));
     lines.extend(details.warnings(status));
     lines.extend(details.triggers.iter().flat_map(|all| decide::triggers::progress(all)));
     let titles = ["NODE", "ROLE", "ADDRESS", "RTT", ">APPLIED", ">LAG", ">DISK", ">FREE", ">CLOCK", "VERSION", "UP"];
-    lines.extend(table::titled(titles, status.members.iter().map(|member| row(member, commit))));
+    lines.extend(table::titled(titles, status.members.iter().map(|member| row(member, commit, details))));
     lines
 }
 
@@ -56,12 +58,12 @@ fn name(health: Health) -> &'static str {
     }
 }
 
-fn row(member: &MemberStatus, commit: u64) -> [String; 11] {
+fn row(member: &MemberStatus, commit: u64, details: &Details) -> [String; 11] {
     let or_dash = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
     let node = member.status.as_ref();
     [
         member.name.clone(),
-        node.map_or("no response", |node| &node.role).to_owned(),
+        node.map_or("no response", |node| if is_standby(member, details) { "standby" } else { &node.role }).to_owned(),
         member.address.clone(),
         or_dash(member.rtt_us.map(|us| units::short(Duration::from_micros(us)))),
         or_dash(node.map(|node| node.applied.to_string())),
@@ -72,6 +74,10 @@ fn row(member: &MemberStatus, commit: u64) -> [String; 11] {
         or_dash(node.map(|node| node.version.clone())),
         or_dash(node.map(|node| units::age(node.uptime_ms))),
     ]
+}
+
+fn is_standby(member: &MemberStatus, details: &Details) -> bool {
+    details.standby.as_ref().is_some_and(|report| report.is_standby(member.node))
 }
 
 fn highest(status: &ClusterStatus, number: fn(&NodeStatus) -> u64) -> u64 {
@@ -104,6 +110,7 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "housekeeping_faults": details.housekeeping.as_ref().map(|all| Value::from_iter(all.iter().map(stuck_work))),
         "triggers": details.triggers.as_deref().map(triggers::documents),
         "archives": details.archives.as_ref().and_then(|listed| listed.as_deref().ok()).map(archives::documents),
+        "standby_lag_ms": details.standby.as_ref().and_then(StandbyReport::lag_ms),
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repairs.repeated(status).map(repeated_repairs),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),
@@ -146,6 +153,7 @@ fn node(member: &MemberStatus, details: &Details) -> Value {
         "name": member.name,
         "address": member.address,
         "voter": member.voter,
+        "standby": is_standby(member, details),
         "rtt_us": member.rtt_us,
         "clock_ahead_ms": member.clock_ahead_ms,
         "catch_up": faults.clone().and_then(|mut own| own.find_map(catch_up)),

@@ -29,7 +29,7 @@ pub(crate) struct StartArgs {
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
     /// File outside of the data directory in which the node records its cluster; once it exists, an
-    /// empty data directory no longer starts a new cluster
+    /// empty data directory no longer starts a new cluster [default: a record in ~/.local/state/outboard]
     #[arg(long, env = "OUTBOARD_CLUSTER_FILE", value_name = "FILE")]
     pub(super) cluster_file: Option<PathBuf>,
     /// Engine of a new cluster: a file, redis, redis-stack, kv, kv-basic or redb [default: redis]

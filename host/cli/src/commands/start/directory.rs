@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::args::StartArgs;
 use crate::commands::backup::node::IfUnknown;
+use crate::commands::backup::resume::{Mandate, Memory};
 use crate::commands::discovery::{Arrival, Port, Waiting, must_wait};
 use crate::component::admission::{Compiled, check_first_engine};
 use crate::component::file::{self, Component};
@@ -15,6 +16,7 @@ use crate::hint::hint;
 use crate::input::signals::Signals;
 use crate::node::cluster_file::ClusterFile;
 use crate::node::config::DEFAULT_ENGINE;
+use crate::node::footprint::Footprint;
 use crate::node::new_node::{self, NewNode};
 use crate::node::redis_serving::Serving;
 use outboard_identity::Token;
@@ -67,13 +69,14 @@ impl Directory<'_> {
         if let Some(port) = port {
             let signals = prepared.signals.insert(runtime.block_on(async { Signals::new() })?);
             let cluster = cluster_file.as_ref().and_then(ClusterFile::cluster);
-            let found = |engine: Option<&str>| {
+            let found = |engine: Option<&str>, mandate| {
                 let engine = file::named(engine.or(args.engine.as_deref()).unwrap_or(DEFAULT_ENGINE))?;
-                prepared.compiled = self.found(&node, &engine, cluster_file.as_ref())?;
+                prepared.compiled = self.found(&node, &engine, cluster_file.as_ref(), mandate)?;
                 prepared.engine = engine;
                 Ok(())
             };
-            let waiting = Waiting::new(&args.discovery, &node, cluster, timeout);
+            let archive = args.backup.resume(self.archive).map(|resume| resume.location().clone());
+            let waiting = Waiting::new(&args.discovery, &node, cluster, timeout).resuming(archive);
             if self.while_joining(|| waiting.run(runtime, port, signals, found))? == Arrival::Stopped {
                 return Ok(None);
             }
@@ -81,7 +84,7 @@ impl Directory<'_> {
             let token = if token.is_none() { args.token()? } else { token };
             self.while_joining(|| runtime.block_on(node.make(args.join.as_deref(), token, timeout)))?;
         } else if is_new {
-            prepared.compiled = self.found(&node, &prepared.engine, cluster_file.as_ref())?;
+            prepared.compiled = self.found(&node, &prepared.engine, cluster_file.as_ref(), Mandate::Alone)?;
         } else if let Some(token) = &token {
             new_node::check_same_cluster(path, token)?;
         } else if !formation::has_tables(path) {
@@ -98,9 +101,27 @@ impl Directory<'_> {
     }
 
     /// Creates a cluster, or restores one.
-    fn found(&self, node: &NewNode<'_>, engine: &Component, file: Option<&ClusterFile>) -> Result<Compiled, CliError> {
+    fn found(
+        &self,
+        node: &NewNode<'_>,
+        engine: &Component,
+        file: Option<&ClusterFile>,
+        mandate: Mandate,
+    ) -> Result<Compiled, CliError> {
         let backup = &self.args.backup;
+
+        // The archive can show that the cluster of the file is gone.
+        if let Some(resume) = backup.resume(self.archive) {
+            let compiled = check_first_engine(engine)?;
+            file.map_or(Ok(()), ClusterFile::check_writable)?;
+            return resume.found(node, mandate, self.memory(file)).map(|()| compiled);
+        }
+
         file.map_or(Ok(()), ClusterFile::check_founding)?;
+        // With peers, an operator has decided that all of them are empty for good.
+        if self.args.cluster_file.is_none() && self.args.discovery.peers().is_empty() {
+            Footprint::of(self.path).check_founding()?;
+        }
         // With peers, nobody has looked at the machine before the order came.
         let doubt = if self.args.discovery.peers().is_empty() { IfUnknown::Start } else { IfUnknown::Fail };
         backup.check_founding(self.archive, doubt)?;
@@ -112,6 +133,18 @@ impl Directory<'_> {
             self.runtime.block_on(node.make(None, None, self.timeout))?;
         }
         Ok(compiled)
+    }
+
+    /// What this machine knows of an earlier cluster.
+    fn memory(&self, file: Option<&ClusterFile>) -> Memory {
+        let (cluster, objection) = if let Some(file) = file {
+            (file.cluster(), file.check_founding().err())
+        } else {
+            let footprint = Footprint::of(self.path);
+            let objection = footprint.check_founding().err();
+            (footprint.cluster().filter(|_| objection.is_some()), objection)
+        };
+        Memory { cluster: cluster.or(self.args.discovery.cluster_id()), objection }
     }
 
     fn while_joining<T>(&self, join: impl FnOnce() -> T) -> T {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::commands::discovery::messages::Standing;
-use crate::commands::discovery::{Port, recovery};
+use crate::commands::discovery::{Port, introduce_peers, recovery};
 use crate::component::file;
 use crate::error::node::{halted, not_started};
 use crate::error::{CliError, Code};
@@ -18,6 +18,7 @@ use crate::input::address::with_port;
 use crate::input::global::Global;
 use crate::input::signals::Signals;
 use crate::node::config::DEFAULT_ENGINE;
+use crate::node::footprint::Footprint;
 use crate::node::http::HttpListener;
 use crate::node::memory;
 use crate::node::new_node;
@@ -88,6 +89,11 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     };
     recovery::run_if_due(&data_dir)?;
     port.iter().try_for_each(Port::announce_member)?;
+    let resident = formation::resident(&data_dir).map_err(not_started)?;
+    let mut footprint = args.cluster_file.is_none().then(|| Footprint::of(&data_dir));
+    if let Some(footprint) = &mut footprint {
+        footprint.record(&resident, false);
+    }
     args.audit_log.as_deref().map(check_audit_log).transpose()?;
     let may_be_second = listener.is_some() && formation::is_new_founder(&data_dir);
     let advertise = args.advertise.as_deref().map(with_port);
@@ -144,15 +150,22 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         }
         let gateway = node.gateway();
         let mut watchdog = Watchdog::start(&format!("node {name} of {cluster} listens on {address}"));
+        let mut introductions = Box::pin(introduce_peers(&args.discovery, &node));
         while !node.has_ended() {
             watchdog.report(&gateway);
+            if let Some(footprint) = footprint.as_mut().filter(|footprint| !footprint.has_had_peers())
+                && gateway.report().is_some_and(|(report, ..)| report.members.len() > 1)
+            {
+                footprint.record(&resident, true);
+            }
             tokio::select! {
+                () = &mut introductions => {}
                 () = signals.next() => break,
                 () = recovery::await_order(port.as_mut(), &data_dir) => break,
                 () = tokio::time::sleep(WATCH) => {}
             }
         }
-        drop(gateway);
+        drop((gateway, introductions));
         supervisor::stopping();
         port.iter().for_each(|port| port.set_standing(Standing::Busy));
         stop(node, &mut signals).await

@@ -12,6 +12,8 @@
 //! | `returns` | puts back what was taken for replies that no node claims |
 //! | `deliveries` | confirms and claims the replies that this node delivers |
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
+//! | `standbys` | measures how far the standbys lag, and takes the orders that promote them |
+//! | `lineage` | keeps an old copy of this node from leading a second cluster |
 //! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
 //! | `health` | keeps members with sick disks from stopping the others |
 //! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
@@ -35,12 +37,14 @@ pub(crate) mod engines;
 pub(crate) mod health;
 pub(crate) mod housekeeping;
 pub(crate) mod limits;
+pub(crate) mod lineage;
 pub(crate) mod listeners;
 mod log_holds;
 pub(crate) mod log_retention;
 pub(crate) mod observations;
 pub(crate) mod returns;
 pub(crate) mod snapshots;
+pub(crate) mod standbys;
 pub(crate) mod state_check;
 pub(crate) mod subscribers;
 pub(crate) mod succession;
@@ -56,6 +60,7 @@ use engines::Engines;
 use health::Health;
 use housekeeping::Housekeeping;
 use limits::Capacities;
+use lineage::Lineage;
 use listeners::Announcements;
 use log_retention::LogRetention;
 use observations::Observations;
@@ -65,6 +70,7 @@ use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
 use returns::DueReturns;
 use snapshots::Snapshots;
+use standbys::Standbys;
 use state_check::{Remedy, StateCheck};
 use subscribers::Absences;
 use succession::Succession;
@@ -78,6 +84,8 @@ pub(crate) struct Duties {
     pub(crate) due_returns: DueReturns,
     pub(crate) deliveries: Deliveries,
     pub(crate) subscribers: Absences,
+    pub(crate) standbys: Standbys,
+    pub(crate) lineage: Lineage,
     pub(crate) succession: Succession,
     pub(crate) listeners: Announcements,
     pub(crate) health: Health,
@@ -100,6 +108,8 @@ impl Duties {
             due_returns: DueReturns::new(machine.open_returns()),
             deliveries: Deliveries::default(),
             subscribers: Absences::default(),
+            standbys: Standbys::new(machine.applied_state().time_ms),
+            lineage: Lineage::new(settings),
             succession: Succession::default(),
             listeners: Announcements::default(),
             health: Health::default(),

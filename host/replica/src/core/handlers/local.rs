@@ -17,6 +17,7 @@ use crate::settings::STATUS_TIMEOUT_MS;
 use outboard_raft::NodeId;
 use outboard_wire::client::{LocalRequest, Request, RequestBody, Response, ResponseFrame};
 use outboard_wire::returns::QueuesReport;
+use outboard_wire::standby::StandbyRequest;
 use outboard_wire::status::{ClusterStatus, MemberStatus, NodeStatus};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,7 +66,7 @@ impl LocalRequests {
         replies: &mut Replies,
         out: &mut Vec<Action>,
     ) {
-        let RequestContext { reply, deadline_us, .. } = context;
+        let RequestContext { reply, deadline_us, actor, .. } = context;
         let own = self.facts.with(node, duties);
         let response = match request {
             LocalRequest::Status | LocalRequest::StatusWithReasons => {
@@ -107,6 +108,12 @@ impl LocalRequests {
             LocalRequest::NodeEngineLog(request) => own.engine_log(&request),
             LocalRequest::Archives => Response::Archives(Box::new(duties.archives.list(node, &duties.log))),
             LocalRequest::Queues => Response::Queues(Box::new(queues_report(node))),
+            LocalRequest::Standby(StandbyRequest::Report) => {
+                Response::Standby(Box::new(duties.standbys.report(node, &duties.lineage)))
+            }
+            LocalRequest::Standby(StandbyRequest::Order(order)) => {
+                duties.standbys.on_order(node, &duties.lineage, order, actor)
+            }
             LocalRequest::MemberFaults => Response::MemberFaults(duties.health.member_faults(node)),
             LocalRequest::Limits => Response::Limits(Box::new(duties.limits.report(node))),
             LocalRequest::EngineList => Response::Engines(node.control.infos()),

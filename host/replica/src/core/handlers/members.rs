@@ -9,11 +9,12 @@
 //! directory or the membership. A leader whose tables are behind would otherwise re-add a node
 //! that has been removed, or is being removed.
 
+use super::region_switch;
 use crate::action::Action;
 use crate::audit;
 use crate::core::duties::succession::Succession;
 use crate::core::node::{NodeState, Tracked};
-use crate::core::planned::{RequestedTransfer, TransferGoal};
+use crate::core::planned::{REASON_US, RequestedTransfer, TransferGoal};
 use crate::core::server::Server;
 use crate::pending::{PendingRequest, RequestContext};
 use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
@@ -32,7 +33,7 @@ pub(crate) fn admit_enrolled_nodes(server: &mut Server) {
     let Some((node, listed)) = due else { return };
     let step = match listed.role {
         NodeRole::Voter => MembershipStep::AddVoter(node),
-        NodeRole::Learner => MembershipStep::AddLearner(node),
+        NodeRole::Learner | NodeRole::Standby => MembershipStep::AddLearner(node),
     };
     match server.node.raft.propose_membership(MembershipChange { steps: vec![step] }) {
         Ok(position) => tracing::info!(node = %listed.name, %position, "adding an enrolled node to the membership"),
@@ -98,11 +99,24 @@ pub(crate) fn change_members(
         }
         return;
     }
-    let steps = MembershipChange { steps: vec![step(change, forced)] };
-    match server.node.raft.preview_membership(&steps, forced) {
-        Err(error) => return on_change_refused(server, error, change, request, context),
-        Ok(_) if dry_run => return server.replies.push(context.reply, Response::Done),
-        Ok(_) => {}
+    let steps = match steps(&server.node, change, forced) {
+        Ok(steps) => steps,
+        Err(reason) => return server.answer(action, Response::ChangeRefused { reason, can_be_forced: false }, context),
+    };
+    // By the measure of Raft, a distant learner of a busy cluster never catches up. So the standbys are asked.
+    let is_switch = matches!(change, MemberChange::Switch { .. });
+    if let Err(error) = server.node.raft.preview_membership(&steps, forced || is_switch) {
+        return on_change_refused(server, error, change, request, context);
+    }
+    if is_switch && let Some(obstacle) = region_switch::obstacle(&server.node, succession, out) {
+        if server.node.now.mono_us + REASON_US < context.deadline_us {
+            return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+        }
+        let reason = format!("a switch needs all standbys, but {obstacle}");
+        return server.answer(action, Response::ChangeRefused { reason, can_be_forced: false }, context);
+    }
+    if dry_run {
+        return server.replies.push(context.reply, Response::Done);
     }
     if let MemberChange::Remove { node } | MemberChange::Demote { node } = change
         && !forced
@@ -119,8 +133,8 @@ pub(crate) fn change_members(
     if !server.audit(action, Outcome::Started, &context) && !forced {
         return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
     }
-    let proposed =
-        if forced { server.node.raft.force_membership(steps) } else { server.node.raft.propose_membership(steps) };
+    let raft = &mut server.node.raft;
+    let proposed = if forced || is_switch { raft.force_membership(steps) } else { raft.propose_membership(steps) };
     match proposed {
         Ok(position) => {
             tracing::info!(change = describe_change(&server.node, change), %position, "proposed a membership change");
@@ -137,6 +151,7 @@ fn describe_change(state: &NodeState, change: MemberChange) -> String {
         MemberChange::Demote { node } => format!("demote {}", name(node)),
         MemberChange::Remove { node } => format!("remove {}", name(node)),
         MemberChange::Replace { old, new } => format!("replace {} with {}", name(old), name(new)),
+        MemberChange::Switch { to } => format!("switch to the region of {}", name(to)),
     }
 }
 
@@ -176,6 +191,7 @@ fn unknown_member(state: &NodeState, change: MemberChange) -> Option<String> {
             vec![node]
         }
         MemberChange::Replace { old, new } => vec![old, new],
+        MemberChange::Switch { to } => vec![to],
     };
     let stranger = nodes.into_iter().map(NodeId).find(|node| state.control.directory.get(*node).is_none())?;
     Some(match state.control.directory.is_removed(stranger) {
@@ -192,7 +208,10 @@ fn enrolled_nonmember(state: &NodeState, change: MemberChange) -> Option<NodeId>
             let settled = has_applied_membership(state);
             (settled && !state.raft.membership().members().contains(&node)).then_some(node)
         }
-        MemberChange::Promote { .. } | MemberChange::Demote { .. } | MemberChange::Replace { .. } => None,
+        MemberChange::Promote { .. }
+        | MemberChange::Demote { .. }
+        | MemberChange::Replace { .. }
+        | MemberChange::Switch { .. } => None,
     }
 }
 
@@ -201,7 +220,7 @@ fn unreachable_voters(state: &NodeState, change: MemberChange) -> String {
     let leaves = match change {
         MemberChange::Demote { node } | MemberChange::Remove { node } => Some(NodeId(node)),
         MemberChange::Replace { old, .. } => Some(NodeId(old)),
-        MemberChange::Promote { .. } => None,
+        MemberChange::Promote { .. } | MemberChange::Switch { .. } => None,
     };
     let unreachable = state.raft.progress().into_iter().filter(|peer| peer.voter && !peer.is_live);
     let staying = unreachable.filter(|peer| Some(peer.id) != leaves);
@@ -209,15 +228,17 @@ fn unreachable_voters(state: &NodeState, change: MemberChange) -> String {
     if names.is_empty() { String::new() } else { format!(" (unreachable: {})", names.join(", ")) }
 }
 
-fn step(change: MemberChange, forced: bool) -> MembershipStep {
-    match change {
+fn steps(state: &NodeState, change: MemberChange, forced: bool) -> Result<MembershipChange, String> {
+    let step = match change {
+        MemberChange::Switch { to } => return region_switch::steps(state, NodeId(to)),
         // Unless forced, the node becomes a voter only after it has caught up.
         MemberChange::Promote { node } if forced => MembershipStep::Promote(NodeId(node)),
         MemberChange::Promote { node } => MembershipStep::AddVoter(NodeId(node)),
         MemberChange::Demote { node } => MembershipStep::Demote(NodeId(node)),
         MemberChange::Remove { node } => MembershipStep::Remove(NodeId(node)),
         MemberChange::Replace { old, new } => MembershipStep::Replace { old: NodeId(old), new: NodeId(new) },
-    }
+    };
+    Ok(MembershipChange { steps: vec![step] })
 }
 
 fn member_state(membership: &Membership, node: NodeId) -> MemberState {

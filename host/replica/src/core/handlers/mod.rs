@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | `admin` | those that manage the cluster |
 //! | `members`, `upgrades`, `time_step` | changes of the members, the engine and the log's time |
+//! | `region_switch` | the steps of a planned switch to the standbys |
 //! | `updates` | those that become one log entry, such as opening a session |
 //! | `local` | those that any node answers, such as `status` |
 //! | `forwarding` | those that were sent to the leader, and their retries when it is lost |
@@ -28,6 +29,7 @@ mod local;
 pub(crate) mod members;
 mod positions;
 pub(crate) mod reads;
+mod region_switch;
 pub(crate) mod time_step;
 pub(crate) mod updates;
 mod upgrades;

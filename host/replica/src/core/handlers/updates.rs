@@ -56,6 +56,9 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         UpdateRequest::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => {
             ("the role backup", "run the command")
         }
+        UpdateRequest::Access(AccessCommand::TokenCreate(token)) if token.is_for_standbys() => {
+            ("a standby", "run the command")
+        }
         UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
         UpdateRequest::Rebuild(_) => ("a rebuild", "run the command"),

@@ -1,0 +1,224 @@
+//! Keeps an old copy of a node from leading a second cluster.
+//!
+//! Raft trusts the disk of a node. A copy from the time when the node was the only voter elects
+//! itself, and knows nobody whom it could ask. So:
+//!
+//! - After a start, a node waits for the calls of other members before it stands for election.
+//! - Peers tell each other how far their histories reach. A node that lacks an entry that a peer has
+//!   applied does not lead. It could not win an honest election either, so this costs nothing.
+//! - A node takes the Raft messages of a peer only if nothing shows that their histories have forked.
+//!
+//! Of two forked histories, the one with more changes of the members prevails. A node of the other
+//! one starts again without its data if it was the only voter, and stops otherwise. If the number
+//! is the same, nobody leads while the two are connected, and an operator decides.
+
+use crate::action::{Action, StopReason};
+use crate::core::node::NodeState;
+use crate::settings::{CoreSettings, ticks};
+use outboard_raft::{NodeId, Position};
+use outboard_wire::level::Feature;
+use outboard_wire::lineage::{Comparison, LineageReport};
+use outboard_wire::peer::PeerMessage;
+use outboard_wire::standby::{HistoryOrder, Rejoining};
+use std::collections::BTreeMap;
+
+/// Why a node of a region that was given up refuses a request.
+pub(crate) const SUPERSEDED: &str =
+    "a promoted standby has taken the place of this node's cluster; `outboard standby rejoin` makes it a standby";
+
+/// What this node knows about the histories of its peers.
+pub(crate) struct Lineage {
+    incarnation: u64,
+    /// Ticks for which this node still waits for calls. They do not pass while the node stalls.
+    wait_ticks: u32,
+    peers: BTreeMap<NodeId, Peer>,
+    /// Whether this node has led since its start.
+    has_led: bool,
+    /// Whether a member says that this node was removed.
+    pub(crate) is_disowned: bool,
+    is_superseded: bool,
+    /// A peer that knows better than this node, as of the last [`Lineage::judge`].
+    ahead: Option<NodeId>,
+    /// The last such peer that was worth a line in the log.
+    logged: Option<NodeId>,
+}
+
+struct Peer {
+    /// What a peer has applied stays committed, so its report outlasts the connection.
+    report: LineageReport,
+    /// What this node makes of the report.
+    comparison: Comparison,
+}
+
+impl Peer {
+    fn has_forked(&self) -> bool {
+        let is_current = self.comparison != Comparison::Unheard;
+        self.comparison == Comparison::Forked || is_current && self.report.yours == Comparison::Forked
+    }
+}
+
+impl Lineage {
+    pub(crate) fn new(settings: &CoreSettings) -> Lineage {
+        Lineage {
+            incarnation: settings.incarnation,
+            wait_ticks: ticks(settings.call_wait),
+            peers: BTreeMap::new(),
+            has_led: false,
+            is_disowned: false,
+            is_superseded: settings.is_superseded,
+            ahead: None,
+            logged: None,
+        }
+    }
+
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
+    /// Whether this node must neither lead nor stand for election.
+    pub(crate) fn abstains(&self) -> bool {
+        self.wait_ticks > 0 || self.ahead.is_some() || self.is_disowned || self.is_superseded
+    }
+
+    /// Whether a promoted standby has taken the place of this node's cluster.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.is_superseded
+    }
+
+    pub(crate) fn on_superseded(&mut self, node: &NodeState) {
+        if !std::mem::replace(&mut self.is_superseded, true) {
+            tracing::error!("serving nobody: {SUPERSEDED}");
+            node.add_event(SUPERSEDED);
+        }
+    }
+
+    /// Returns whether the wait for calls ends with this tick.
+    pub(crate) fn on_tick(&mut self, node: &NodeState) -> bool {
+        // A leader has waited itself.
+        let left = if node.raft.leader().is_some() { 0 } else { self.wait_ticks.saturating_sub(1) };
+        std::mem::replace(&mut self.wait_ticks, left) > 0 && left == 0
+    }
+
+    /// Whether this node processes a message of a peer.
+    #[inline]
+    pub(crate) fn admits(&self, node: &NodeState, from: NodeId, message: &PeerMessage) -> bool {
+        let peer = self.peers.get(&from).filter(|peer| peer.comparison != Comparison::Unheard);
+        if let PeerMessage::Raft(_) = message {
+            // The only voter may have committed entries that nobody else knows, so it cannot just follow.
+            let is_starting_over = self.ahead.is_some() && node.is_only_voter();
+            !is_starting_over && peer.map_or_else(|| !node.control.has(Feature::Lineage), |peer| !peer.has_forked())
+        } else {
+            matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !peer.is_some_and(Peer::has_forked)
+        }
+    }
+
+    /// The peer may come back with another history.
+    pub(crate) fn on_peer_down(&mut self, peer: NodeId) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.comparison = Comparison::Unheard;
+        }
+    }
+
+    pub(crate) fn on_report(&mut self, node: &NodeState, from: NodeId, report: LineageReport, out: &mut Vec<Action>) {
+        let comparison = compare(node, &report);
+        if report.is_superseded {
+            self.on_superseded(node);
+        }
+
+        let is_asked = report.yours == Comparison::Unheard;
+        let before = self.peers.insert(from, Peer { report, comparison }).map(|peer| peer.comparison);
+        let is_forked = comparison == Comparison::Forked;
+        let is_news = before.is_none_or(|it| it == Comparison::Unheard || (it == Comparison::Forked) != is_forked);
+        if is_news && is_forked {
+            let peer = node.name_of(from);
+            tracing::error!(%peer, "a peer has committed other entries than this node; see `outboard explain OB6006`");
+        }
+        if is_asked || is_news {
+            self.send_report(node, from, out);
+        }
+    }
+
+    /// Sends this node's report to a peer, if it understands that.
+    pub(crate) fn send_report(&self, node: &NodeState, to: NodeId, out: &mut Vec<Action>) {
+        let peer = self.peers.get(&to);
+        let yours = peer.map_or(Comparison::Unheard, |peer| peer.comparison);
+        let has_feature = node.control.has(Feature::Lineage) || node.format_levels.supports(to, Feature::Lineage);
+        if !has_feature && yours == Comparison::Unheard {
+            return;
+        }
+
+        let report = LineageReport {
+            applied: node.applied_position().into(),
+            last: node.raft.last().into(),
+            member_changes: node.control.directory.changes(),
+            voters: node.control.voters.iter().map(|voter| voter.0).collect(),
+            yours,
+            is_superseded: self.is_superseded,
+        };
+        out.push(Action::SendPeer { to, message: PeerMessage::Lineage(report) });
+    }
+
+    /// Decides whether a peer knows better. Returns why this node ends, if it has to give way.
+    #[must_use]
+    pub(crate) fn judge(&mut self, node: &NodeState) -> Option<StopReason> {
+        self.has_led |= node.is_leader();
+        self.peers.retain(|id, _| !node.control.directory.is_removed(*id));
+
+        let changes = node.control.directory.changes();
+        let knows_better = |(_, peer): &(&NodeId, &Peer)| {
+            peer.report.member_changes >= changes && (peer.has_forked() || lacks(node, peer.report.applied.into()))
+        };
+        let best = self.peers.iter().filter(knows_better).max_by_key(|(_, peer)| peer.report.member_changes);
+        self.ahead = best.map(|(id, _)| *id);
+
+        // Any other node just lags, and catches up as a follower.
+        let (id, peer) = best.filter(|(_, peer)| node.is_only_voter() || peer.has_forked())?;
+        let name = node.name_of(*id);
+        if self.logged.replace(*id) != Some(*id) {
+            let text = format!("{name} has acknowledged writes that this node lacks, so this node does not lead");
+            tracing::error!("{text}: its data directory is an old copy; see `outboard explain OB6006`");
+            node.add_event(text);
+        }
+
+        let LineageReport { member_changes, voters, yours, .. } = &peer.report;
+        let has_other_voter = voters.iter().any(|voter| *voter != node.raft.id().0);
+        if *member_changes == changes || *yours == Comparison::Unheard || !has_other_voter {
+            return None;
+        }
+        if !node.is_only_voter() {
+            return Some(StopReason::Fenced(format!("{name} has another history, with later members")));
+        }
+
+        let order = HistoryOrder::Rejoin(Rejoining {
+            incarnation: self.incarnation,
+            saves_data: self.has_led || *yours != Comparison::Contained,
+            // The other one of two voters has every committed entry, and cannot lead without this vote.
+            may_vote: voters.len() == 2,
+        });
+        Some(StopReason::Ordered { order, actor: None })
+    }
+}
+
+fn compare(node: &NodeState, report: &LineageReport) -> Comparison {
+    let applied = Position::from(report.applied);
+    let term = node.raft.term_at(applied.index).filter(|_| applied.index <= node.raft.commit());
+    let has_other_entry = term.is_some_and(|term| term != applied.term);
+
+    // Within one history, the node that has applied more has seen at least as many changes.
+    let by_changes = report.member_changes.cmp(&node.control.directory.changes());
+    let has_other_members = by_changes.is_ne() && by_changes != applied.index.cmp(&node.raft.applied());
+
+    let last = Position::from(report.last);
+    if has_other_entry || has_other_members {
+        Comparison::Forked
+    } else if node.raft.term_at(last.index) == Some(last.term) {
+        Comparison::Contained
+    } else {
+        Comparison::Compatible
+    }
+}
+
+/// Whether this node's log lacks an entry, and has not compacted it either.
+fn lacks(node: &NodeState, entry: Position) -> bool {
+    entry.index > node.raft.base().index && node.raft.term_at(entry.index) != Some(entry.term)
+}

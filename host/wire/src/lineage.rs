@@ -1,0 +1,55 @@
+//! What nodes tell each other about their histories, so that an old copy of a node notices that it
+//! is one.
+
+use serde::{Deserialize, Serialize};
+
+/// An entry of the log, identified by its index and its term.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct EntryId {
+    /// The index.
+    pub index: u64,
+    /// The term.
+    pub term: u64,
+}
+
+impl From<outboard_raft::Position> for EntryId {
+    fn from(position: outboard_raft::Position) -> EntryId {
+        EntryId { index: position.index.0, term: position.term.0 }
+    }
+}
+
+impl From<EntryId> for outboard_raft::Position {
+    fn from(entry: EntryId) -> outboard_raft::Position {
+        outboard_raft::Position::new(entry.index, entry.term)
+    }
+}
+
+/// How far the history of the sender reaches. It is sent on each new connection, and every second.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct LineageReport {
+    /// The last entry that the sender has applied. Every later leader has it.
+    pub applied: EntryId,
+    /// The last entry of the sender's log.
+    pub last: EntryId,
+    /// How often the members have changed up to `applied`. It never falls within one history.
+    pub member_changes: u64,
+    /// The voters at `applied`.
+    pub voters: Vec<u64>,
+    /// What the sender makes of the receiver's last report.
+    pub yours: Comparison,
+    /// Whether a promoted standby has taken the place of the sender's cluster.
+    pub is_superseded: bool,
+}
+
+/// How the history of a peer compares with that of this node.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum Comparison {
+    /// The peer has not reported on the current connection.
+    Unheard,
+    /// This node's log has the last entry of the peer's log.
+    Contained,
+    /// Nothing contradicts, but the peer's log ends before or after what this node's log has.
+    Compatible,
+    /// The two have committed different entries.
+    Forked,
+}
