@@ -3,6 +3,7 @@
 
 pub(crate) mod health;
 pub(crate) mod nodes;
+pub(crate) mod resuming;
 
 use crate::OUTBOARD;
 use outboard_tests::{

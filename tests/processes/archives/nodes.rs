@@ -54,7 +54,7 @@ fn slow_another_node_continues_the_archive_and_a_new_cluster_starts_with_its_dat
     };
     for (flags, exit, text) in [
         (&["--restore-from", &archive][..], 6, "--restore-identity FILE"),
-        (&["--restore-from", &archive, "--archive", &archive], 2, "a new prefix"),
+        (&["--restore-from", &archive, "--archive", &archive], 2, "add --archive-encrypt-to"),
         (&["--archive", &archive], 2, "add --restore-from"),
         (&["--restore-identity", &key], 2, "--restore-from is missing"),
     ] {

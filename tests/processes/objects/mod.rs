@@ -4,6 +4,7 @@
 //! - `story.rs` loses a cluster after a FLUSHALL, and `seeded.rs` restores after random faults.
 //! - `commands.rs` has large objects and the errors of the command line.
 //! - `outages.rs` has stores that are full or slow, or refuse stale keys.
+//! - `resuming.rs` restores a cluster that continues the archive of the lost one.
 //! - `cost.rs` measures the requests and the lag of an archive.
 //! - `seaweed.rs`, `proxy.rs`, `faults.rs` and `site.rs` are the fixtures.
 
@@ -14,6 +15,7 @@ mod cost;
 mod faults;
 mod outages;
 mod proxy;
+mod resuming;
 pub(crate) mod seaweed;
 mod seeded;
 mod site;

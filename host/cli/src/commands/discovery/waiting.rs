@@ -7,14 +7,17 @@ use std::time::{Duration, Instant};
 use super::args::{DiscoveryArgs, read_secret};
 use super::messages::{Admission, Directive, Request, Standing, ask, greet, resolve};
 use super::port::{Order, Port};
+use super::resuming::Resuming;
 use super::sponsor;
 use super::survey::{self, Peer, Survey, Verdict};
+use crate::commands::backup::resume::Mandate;
 use crate::error::node::not_formed;
 use crate::error::{CliError, Code};
 use crate::input::signals::Signals;
 use crate::node::new_node::{self, NewNode};
 use crate::remote::enrol;
 use outboard_identity::{ClusterId, SharedSecret};
+use outboard_node::backup::archive::Location;
 use outboard_node::backup::has_begun_restore;
 use outboard_node::formation::{self, Leftovers};
 use tokio::runtime::Runtime;
@@ -44,6 +47,8 @@ pub(crate) enum Arrival {
 enum Round {
     Ended(Arrival),
     Ordered(Order),
+    /// It is this node's turn to restore the cluster from its archive.
+    Resume(Mandate),
     Quiet,
 }
 
@@ -54,6 +59,8 @@ pub(crate) struct Waiting<'a> {
     timeout: Duration,
     /// Whether the node has got the order to join again.
     is_invited: bool,
+    /// Set if the node restores from its own archive when there is no cluster.
+    resuming: Option<Resuming>,
 }
 
 impl<'a> Waiting<'a> {
@@ -64,7 +71,13 @@ impl<'a> Waiting<'a> {
         cluster: Option<ClusterId>,
         timeout: Duration,
     ) -> Waiting<'a> {
-        Waiting { args, node, cluster, timeout, is_invited: false }
+        Waiting { args, node, cluster, timeout, is_invited: false, resuming: None }
+    }
+
+    /// Lets the node restore the cluster from this archive if all peers are empty.
+    pub(crate) fn resuming(self, archive: Option<Location>) -> Waiting<'a> {
+        let takes_orders = self.args.admin_secret.is_some();
+        Waiting { resuming: archive.map(|archive| Resuming::new(archive, takes_orders)), ..self }
     }
 
     /// `found` creates a cluster in the empty directory, with the engine that it is given, if any.
@@ -73,7 +86,7 @@ impl<'a> Waiting<'a> {
         runtime: &Runtime,
         port: &mut Port,
         signals: &mut Signals,
-        mut found: impl FnMut(Option<&str>) -> Result<(), CliError>,
+        mut found: impl FnMut(Option<&str>, Mandate) -> Result<(), CliError>,
     ) -> Result<Arrival, CliError> {
         let dir = self.node.dir;
         if formation::leftovers(dir).is_none() && !has_begun_restore(dir) {
@@ -84,7 +97,10 @@ impl<'a> Waiting<'a> {
         loop {
             port.set_standing(self.standing());
             let round = async {
-                let Err(why) = self.try_to_join(port).await else { return Round::Ended(Arrival::Member) };
+                let why = match self.try_to_join(port).await {
+                    Ok(round) => return round,
+                    Err(why) => why,
+                };
                 let text = why.help.map_or_else(|| why.message.clone(), |help| format!("{}; {help}", why.message));
                 if told.as_ref().is_none_or(|(last, at)| *last != text || at.elapsed() >= REMINDER) {
                     tracing::warn!("this node waits: {text}");
@@ -103,6 +119,7 @@ impl<'a> Waiting<'a> {
                 Round::Ended(arrival) => return Ok(arrival),
                 Round::Quiet => {}
                 Round::Ordered(order) => self.obey(runtime, port, order, &mut found),
+                Round::Resume(mandate) => self.resume(port, mandate, &mut found),
             }
             if !must_wait(dir) {
                 return Ok(Arrival::Member);
@@ -118,19 +135,39 @@ impl<'a> Waiting<'a> {
         }
     }
 
+    fn resume(
+        &mut self,
+        port: &Port,
+        mandate: Mandate,
+        found: &mut impl FnMut(Option<&str>, Mandate) -> Result<(), CliError>,
+    ) {
+        port.set_standing(Standing::Busy);
+        let mut founded = formation::clear(self.node.dir).map_err(not_formed).and_then(|()| found(None, mandate));
+
+        // In a pod, a call of another cluster means only that it has had this address before.
+        if founded.is_ok() && self.args.admin_secret.is_some() {
+            founded = formation::vouch_for_founder(self.node.dir).map_err(not_formed);
+        }
+        if let (Err(error), Some(resuming)) = (founded, &mut self.resuming) {
+            resuming.on_failure(mandate, error);
+        }
+    }
+
     fn obey(
         &mut self,
         runtime: &Runtime,
         port: &Port,
         order: Order,
-        found: &mut impl FnMut(Option<&str>) -> Result<(), CliError>,
+        found: &mut impl FnMut(Option<&str>, Mandate) -> Result<(), CliError>,
     ) {
         let result = match (&order.directive, self.standing()) {
             (Directive::Found { engine }, Standing::Empty) => {
                 port.set_standing(Standing::Busy);
-                let founded =
-                    formation::clear(self.node.dir).map_err(not_formed).and_then(|()| found(engine.as_deref()));
-                founded.and_then(|()| port.announce_member())
+                formation::clear(self.node.dir)
+                    .map_err(not_formed)
+                    .and_then(|()| found(engine.as_deref(), Mandate::Order))
+                    .and_then(|()| formation::vouch_for_founder(self.node.dir).map_err(not_formed))
+                    .and_then(|()| port.announce_member())
             }
             (Directive::Rejoin, standing @ (Standing::Fenced | Standing::Removed)) => {
                 self.is_invited = true;
@@ -151,7 +188,7 @@ impl<'a> Waiting<'a> {
     }
 
     /// The error says why the node has to wait.
-    async fn try_to_join(&self, port: &Port) -> Result<(), CliError> {
+    async fn try_to_join(&self, port: &Port) -> Result<Round, CliError> {
         let leftovers = formation::leftovers(self.node.dir);
         leftovers.iter().try_for_each(|leftovers| self.check_expendable(leftovers))?;
         let secret = read_secret(self.args.join_secret.as_deref().expect("--peers needs a secret"))?;
@@ -160,7 +197,11 @@ impl<'a> Waiting<'a> {
         let survey = Survey::of(answers);
         let voters = match survey.verdict() {
             Verdict::Serving(voters) => voters,
-            Verdict::Nothing => return Err(self.no_cluster(&survey, &failures)),
+            Verdict::Nothing => {
+                let Some(resuming) = &self.resuming else { return Err(self.no_cluster(&survey, &failures)) };
+                let name = self.node.name.as_deref().unwrap_or_default();
+                return resuming.mandate(name, self.args.peers(), (&survey, &failures)).await.map(Round::Resume);
+            }
             Verdict::Split(error) => return Err(error),
             Verdict::MajorityLost { survivor, lost } => return Err(survey::majority_lost(&survivor, &lost)),
             Verdict::Leaderless(peer) => {
@@ -169,7 +210,9 @@ impl<'a> Waiting<'a> {
             }
         };
         let (theirs, own) = (&voters[0].member.cluster, leftovers.and_then(|it| it.cluster).or(self.cluster));
-        if let Some(own) = own.filter(|own| own.to_string() != *theirs) {
+        if let Some(own) = own.filter(|own| own.to_string() != *theirs)
+            && !self.has_replaced(theirs, own).await?
+        {
             let text = format!("the peers belong to the cluster {theirs}, and this machine has belonged to {own}");
             let help = "to join them, empty the data directory, and delete the file of --cluster-file if there is one";
             return Err(CliError::new(Code::SecondMaster, text).help(help));
@@ -183,7 +226,16 @@ impl<'a> Waiting<'a> {
         let Admission { token, seed } = admission(&voters, &secret, &name, &address).await?;
         port.set_standing(Standing::Busy);
         formation::clear(self.node.dir).map_err(not_formed)?;
-        enrol::node(&[seed], &enrol::token(&token)?, self.node.dir, &name, |_| address.clone(), self.timeout).await
+        enrol::node(&[seed], &enrol::token(&token)?, self.node.dir, &name, |_| address.clone(), self.timeout).await?;
+        Ok(Round::Ended(Arrival::Member))
+    }
+
+    /// Whether the cluster of the peers was restored from the archive of this machine's cluster.
+    async fn has_replaced(&self, theirs: &str, own: ClusterId) -> Result<bool, CliError> {
+        match &self.resuming {
+            Some(resuming) => resuming.has_replaced(theirs, own).await,
+            None => Ok(false),
+        }
     }
 
     /// Fails unless the data may be deleted, as soon as its cluster has admitted the node again.
