@@ -63,10 +63,11 @@ archive:
 
 restore:
   # The archive or backup with whose data a new cluster begins. It has no effect on a cluster that exists.
+  # If it equals archive.url, the nodes restore a lost cluster by themselves, and continue that archive.
   from: ""
   # The last moment to restore, as a log index or a time. If it is empty, the newest moment is restored.
   until: ""
-  # Your Secret with the secret keys that decrypt the archive or backup. You can delete it after the restore.
+  # Your Secret with the secret keys that decrypt the archive or backup. Only a restore needs it.
   identitySecret: ""
   # The key of that file in your Secret.
   identitySecretKey: identity

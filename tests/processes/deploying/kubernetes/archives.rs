@@ -88,3 +88,38 @@ fn outside_nodes_keep_an_archive_that_replaces_a_lost_cluster_and_installs_a_rel
     release.apply();
     assert_eq!(release.clients().redis("get moment"), "early");
 }
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_same_values_create_a_cluster_and_restore_it_after_each_loss() {
+    let kubernetes = Kubernetes::start();
+    let store = Seaweed::start_with(&["-s3.ip.bind=0.0.0.0".to_owned()]);
+    let mut release = Release::new(&kubernetes);
+    add_cloud_identity(&mut release.values, &kubernetes.network().hub.ipv4(), &store);
+    let key = ANA.file(kubernetes.network().hub.home());
+    kubernetes.kubectl(&format!("create secret generic archive-key --from-file=identity={key}"));
+    release.values["archive"] = json!({ "url": "s3://backups/jobs", "encryptTo": ANA.public, "maxLag": "10s" });
+    release.values["restore"] = json!({ "from": "s3://backups/jobs", "identitySecret": "archive-key" });
+
+    release.apply();
+    assert_eq!(release.clients().redis("append story a"), "1");
+    wait_until_archived(&kubernetes);
+
+    // The pods need no release, and the next release accepts their cluster.
+    let lost = release.record("id");
+    kubernetes.lose_volumes(&PODS);
+    kubernetes.wait_for_log(PODS[0], "created the cluster");
+    release.apply();
+    assert_ne!(release.record("id"), lost);
+    assert_eq!(release.clients().redis("append story b"), "2");
+    wait_until_archived(&kubernetes);
+
+    // Nothing but the archive and its key remains in another region.
+    release.uninstall();
+    kubernetes.kubectl("delete pvc --all");
+    kubernetes
+        .kubectl("delete configmap/outboard-cluster secret/outboard-auth secret/outboard-tls secret/outboard-nodes");
+    release.apply();
+    assert_eq!(release.clients().redis("get story"), "ab");
+    wait_until_archived(&kubernetes);
+}

@@ -78,9 +78,6 @@
     {{- fail (printf "restore.%s needs restore.from; set both or neither" .) }}
   {{- end }}
 {{- end }}
-{{- if and $archive.url $restore.from (eq (clean $archive.url) (clean $restore.from)) }}
-  {{- fail "archive.url equals restore.from, but an archive belongs to one cluster; give archive.url a new prefix" }}
-{{- end }}
 {{- include "outboard.validateNumber" (list "restore.until" $restore.until) }}
 {{- end }}
 

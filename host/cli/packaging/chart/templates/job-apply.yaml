@@ -47,6 +47,9 @@ spec:
             {{- with .Values.replaceCluster }}
             - {{ include "outboard.literal" (print "--replace-cluster=" .) }}
             {{- end }}
+            {{- if and .Values.archive.url .Values.restore.from (eq (clean .Values.archive.url) (clean .Values.restore.from)) }}
+            - --nodes-restore
+            {{- end }}
             {{- range .Values.engine.upgradeArgs }}
             - {{ include "outboard.literal" . }}
             {{- end }}
