@@ -215,12 +215,13 @@ codes! {
     SecondMaster = "OB6006", "the node would cause a split brain",
         "Two clusters would accept writes from the same clients, and could grant the same lock twice. Usually this \
          machine has lost its data, and an empty data directory creates a new cluster. Other causes are a restored \
-         backup, and a node that was left out of `outboard recover apply`. Nothing was deleted. To return the machine \
-         to the real cluster, empty its data directory (keep a copy if clients have written there), delete its \
-         --cluster-file, and run `outboard member replace NODE` with a context of that cluster. If `outboard member \
-         list` no longer shows the node, join with a token from `outboard token create`. If the other cluster is the \
-         wrong one, stop all its nodes permanently, or remove this address from it with `outboard member remove NODE`; \
-         then delete the file that the message names.";
+         backup, an old copy of a node, and a node that was left out of `outboard recover apply`. Nothing was \
+         deleted. If only a standby has the latest data, run `outboard standby promote`. Otherwise, to return the \
+         machine to the real cluster, empty its data directory (keep a copy if clients have written there), delete \
+         its --cluster-file, and run `outboard member replace NODE` with a context of that cluster. If `outboard \
+         member list` no longer shows the node, join with a token from `outboard token create`. If the other cluster \
+         is the wrong one, stop all its nodes permanently, or remove this address from it with `outboard member \
+         remove NODE`; then delete the file that the message names.";
     UserDenied = "OB6007", "the Redis user may not run the command",
         "The message names the command, the key or the channel that the user lacks. `outboard redis acl getuser NAME` \
          shows its rights, and `outboard redis acl setuser` changes them.";
