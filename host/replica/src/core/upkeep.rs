@@ -154,6 +154,7 @@ pub(super) fn answer_offer(
 pub(super) fn check_lineage(server: &mut Server, handlers: &mut Handlers, duties: &mut Duties, out: &mut Vec<Action>) {
     let ending = duties.standbys.order.take().or_else(|| duties.lineage.judge(&server.node));
     check_fit_to_lead(&mut server.node, duties);
+    duties.lineage.announce_changes(&server.node, out);
     if duties.lineage.is_superseded() {
         server.node.lifecycle.retire(server.node.now);
     }

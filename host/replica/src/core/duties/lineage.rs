@@ -7,6 +7,8 @@
 //! - Peers tell each other how far their histories reach. A node that lacks an entry that a peer has
 //!   applied does not lead. It could not win an honest election either, so this costs nothing.
 //! - A node takes the Raft messages of a peer only if nothing shows that their histories have forked.
+//!   A compacted log may show nothing, so it also follows no peer that has connected with earlier
+//!   members and a shorter log.
 //!
 //! Of two forked histories, the one with more changes of the members prevails. A node of the other
 //! one starts again without its data if it was the only voter, and stops otherwise. If the number
@@ -15,7 +17,7 @@
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
 use crate::settings::{CoreSettings, ticks};
-use outboard_raft::{NodeId, Position};
+use outboard_raft::{Message, NodeId, Position};
 use outboard_wire::level::Feature;
 use outboard_wire::lineage::{Comparison, LineageReport};
 use outboard_wire::peer::PeerMessage;
@@ -26,14 +28,18 @@ use std::collections::BTreeMap;
 pub(crate) const SUPERSEDED: &str =
     "a promoted standby has taken the place of this node's cluster; `outboard standby rejoin` makes it a standby";
 
+/// For how long a peer must report a fork that this node does not see, before this node stops, in
+/// microseconds. The first reports on a connection may still be about this node's previous process.
+const FORK_CONFIRMATION_US: u64 = 500_000;
+
 /// What this node knows about the histories of its peers.
 pub(crate) struct Lineage {
     incarnation: u64,
     /// Ticks for which this node still waits for calls. They do not pass while the node stalls.
     wait_ticks: u32,
     peers: BTreeMap<NodeId, Peer>,
-    /// Whether this node has led since its start.
-    has_led: bool,
+    /// The number of changes of the members that this node has last announced to all peers.
+    announced_changes: u64,
     /// Whether a member says that this node was removed.
     pub(crate) is_disowned: bool,
     is_superseded: bool,
@@ -48,12 +54,28 @@ struct Peer {
     report: LineageReport,
     /// What this node makes of the report.
     comparison: Comparison,
+    /// Whether all of its reports on this connection could be those of a copy with earlier members.
+    may_be_old_copy: bool,
+    /// The arrival of the first and of the last report, while all of them say that there is a fork.
+    fork_reported_us: Option<(u64, u64)>,
 }
 
 impl Peer {
     fn has_forked(&self) -> bool {
         let is_current = self.comparison != Comparison::Unheard;
         self.comparison == Comparison::Forked || is_current && self.report.yours == Comparison::Forked
+    }
+
+    fn has_surely_forked(&self) -> bool {
+        let is_confirmed = self.fork_reported_us.is_some_and(|(first, last)| last - first >= FORK_CONFIRMATION_US);
+        self.comparison == Comparison::Forked || is_confirmed
+    }
+
+    /// Whether a Raft message of this peer is safe to process.
+    fn is_trusted_with(&self, message: &Message) -> bool {
+        let is_from_leader =
+            || matches!(message, Message::Append { .. } | Message::Heartbeat { .. } | Message::Commit { .. });
+        !(self.has_forked() || self.may_be_old_copy && is_from_leader())
     }
 }
 
@@ -63,7 +85,7 @@ impl Lineage {
             incarnation: settings.incarnation,
             wait_ticks: ticks(settings.call_wait),
             peers: BTreeMap::new(),
-            has_led: false,
+            announced_changes: 0,
             is_disowned: false,
             is_superseded: settings.is_superseded,
             ahead: None,
@@ -103,10 +125,11 @@ impl Lineage {
     #[inline]
     pub(crate) fn admits(&self, node: &NodeState, from: NodeId, message: &PeerMessage) -> bool {
         let peer = self.peers.get(&from).filter(|peer| peer.comparison != Comparison::Unheard);
-        if let PeerMessage::Raft(_) = message {
+        if let PeerMessage::Raft(envelope) = message {
             // The only voter may have committed entries that nobody else knows, so it cannot just follow.
             let is_starting_over = self.ahead.is_some() && node.is_only_voter();
-            !is_starting_over && peer.map_or_else(|| !node.control.has(Feature::Lineage), |peer| !peer.has_forked())
+            let is_trusted = |peer: &Peer| peer.is_trusted_with(&envelope.message);
+            !is_starting_over && peer.map_or_else(|| !node.control.has(Feature::Lineage), is_trusted)
         } else {
             matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !peer.is_some_and(Peer::has_forked)
         }
@@ -116,6 +139,7 @@ impl Lineage {
     pub(crate) fn on_peer_down(&mut self, peer: NodeId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.comparison = Comparison::Unheard;
+            peer.fork_reported_us = None;
         }
     }
 
@@ -126,7 +150,21 @@ impl Lineage {
         }
 
         let is_asked = report.yours == Comparison::Unheard;
-        let before = self.peers.insert(from, Peer { report, comparison }).map(|peer| peer.comparison);
+        let earlier = self.peers.get(&from).filter(|peer| peer.comparison != Comparison::Unheard);
+
+        // A leader has all that this node has applied, and an old copy steps down once it has heard of
+        // this node. A true leader may be slow to apply, so only the first report raises the doubt.
+        let has_earlier_members = report.member_changes < node.control.directory.changes();
+        let may_be_old_copy = earlier.is_none_or(|peer| peer.may_be_old_copy)
+            && has_earlier_members
+            && (is_asked || report.last.index < node.raft.applied().0);
+
+        let now_us = node.now.mono_us;
+        let first_us = earlier.and_then(|peer| peer.fork_reported_us).map_or(now_us, |(first, _)| first);
+        let fork_reported_us = (report.yours == Comparison::Forked).then_some((first_us, now_us));
+
+        let peer = Peer { report, comparison, may_be_old_copy, fork_reported_us };
+        let before = self.peers.insert(from, peer).map(|peer| peer.comparison);
         let is_forked = comparison == Comparison::Forked;
         let is_news = before.is_none_or(|it| it == Comparison::Unheard || (it == Comparison::Forked) != is_forked);
         if is_news && is_forked {
@@ -135,6 +173,15 @@ impl Lineage {
         }
         if is_asked || is_news {
             self.send_report(node, from, out);
+        }
+    }
+
+    /// Reports to all peers if the members have changed. A node that has caught up may soon lead, and
+    /// its peers must not take it for an old copy then.
+    pub(crate) fn announce_changes(&mut self, node: &NodeState, out: &mut Vec<Action>) {
+        let changes = node.control.directory.changes();
+        if std::mem::replace(&mut self.announced_changes, changes) != changes {
+            node.connected_peers.iter().for_each(|peer| self.send_report(node, *peer, out));
         }
     }
 
@@ -161,7 +208,6 @@ impl Lineage {
     /// Decides whether a peer knows better. Returns why this node ends, if it has to give way.
     #[must_use]
     pub(crate) fn judge(&mut self, node: &NodeState) -> Option<StopReason> {
-        self.has_led |= node.is_leader();
         self.peers.retain(|id, _| !node.control.directory.is_removed(*id));
 
         let changes = node.control.directory.changes();
@@ -186,12 +232,15 @@ impl Lineage {
             return None;
         }
         if !node.is_only_voter() {
-            return Some(StopReason::Fenced(format!("{name} has another history, with later members")));
+            let why = format!("{name} has another history, with later members");
+            return peer.has_surely_forked().then_some(StopReason::Fenced(why));
         }
 
         let order = HistoryOrder::Rejoin(Rejoining {
             incarnation: self.incarnation,
-            saves_data: self.has_led || *yours != Comparison::Contained,
+            // An earlier process may have led alone, in a term that the cluster has used too. No
+            // comparison of indexes and terms shows that.
+            saves_data: true,
             // The other one of two voters has every committed entry, and cannot lead without this vote.
             may_vote: voters.len() == 2,
         });
@@ -208,14 +257,7 @@ fn compare(node: &NodeState, report: &LineageReport) -> Comparison {
     let by_changes = report.member_changes.cmp(&node.control.directory.changes());
     let has_other_members = by_changes.is_ne() && by_changes != applied.index.cmp(&node.raft.applied());
 
-    let last = Position::from(report.last);
-    if has_other_entry || has_other_members {
-        Comparison::Forked
-    } else if node.raft.term_at(last.index) == Some(last.term) {
-        Comparison::Contained
-    } else {
-        Comparison::Compatible
-    }
+    if has_other_entry || has_other_members { Comparison::Forked } else { Comparison::Compatible }
 }
 
 /// Whether this node's log lacks an entry, and has not compacted it either.
