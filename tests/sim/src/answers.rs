@@ -42,7 +42,7 @@ impl Simulation<'_> {
                     self.schedule_next_request(client, false);
                 }
             }
-            Purpose::Unwatch { .. } => {}
+            Purpose::Unwatch { .. } | Purpose::Stray { .. } => {}
             Purpose::ForeignSession { client } => {
                 if response != Response::SessionExpired && !is_undecided(&response) {
                     let what = format!("client {client} used the session of another client and got {response:?}");

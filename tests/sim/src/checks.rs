@@ -18,7 +18,8 @@
 //! Raft paper requires.
 //!
 //! `linear` checks the linearizability of the clients' history at the end, `expiry` checks the
-//! lifetime of keys, and `queues` checks queues with waiting clients.
+//! lifetime of keys, `queues` checks queues with waiting clients, and `strays` checks that there are
+//! never two clusters.
 
 use outboard_node::stepped::{RunningEngine, SteppedNode};
 use outboard_raft::{Entry, HardState, Index, Membership, Message, NodeId, Payload, Position, RoleKind, Term};
@@ -227,6 +228,12 @@ impl Checks {
         self.membership_at(self.last_committed())
     }
 
+    /// Returns the entry of the newest committed membership.
+    pub fn membership_since(&self) -> Index {
+        let newest = self.memberships.keys().rfind(|(at, term)| self.is_committed(*at, *term));
+        newest.map_or(Index(0), |(at, _)| *at)
+    }
+
     /// Returns the committed membership as of an entry.
     pub fn membership_at(&self, index: Index) -> &Membership {
         let upto = self.memberships.range(..(index.next(), Term(0)));
@@ -313,6 +320,11 @@ impl Checks {
             }
         }
         Ok(())
+    }
+
+    /// Forgets the votes of a node whose disk has gone back in time.
+    pub fn forget_votes(&mut self, node: NodeId) {
+        self.votes.retain(|(voter, _), _| *voter != node);
     }
 
     /// Checks that the log of a restarted node still holds everything that was reported as durable.

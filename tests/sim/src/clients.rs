@@ -155,6 +155,10 @@ pub(crate) enum Purpose {
     Modest {
         asked_us: u64,
     },
+    /// A write to an old copy that could lead alone.
+    Stray {
+        asked_us: u64,
+    },
     /// Reads the queues after all faults have ended.
     QueueContents {
         decided: u64,
@@ -205,6 +209,7 @@ impl Purpose {
             Purpose::Probe { .. }
             | Purpose::Service { .. }
             | Purpose::PlannedTransfer { .. }
+            | Purpose::Stray { .. }
             | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
             | Purpose::Upgrade { .. }
@@ -409,10 +414,13 @@ impl Simulation<'_> {
         if self.should_inject(Fault::Loss) {
             return Ok(());
         }
+        let is_stray = self.is_stray(node);
         let Some(pending) = self.tickets.get_mut(&ticket) else { return Ok(()) };
         let owner = pending.purpose.owner();
         let Some(request) = pending.request.take() else { return Ok(()) };
-        match (self.nodes[node].live.as_ref().map(SteppedNode::service), pending.connection.take()) {
+        let is_reachable = !is_stray || matches!(pending.purpose, Purpose::Stray { .. });
+        let live = self.nodes[node].live.as_ref().filter(|_| is_reachable);
+        match (live.map(SteppedNode::service), pending.connection.take()) {
             (Some(_), None) => self.push_input(node, Input::Request { ticket, owner, request }),
             (Some(Service::Open), Some(client)) => {
                 self.push_input(node, Input::ListenerRequest { ticket, client, request });

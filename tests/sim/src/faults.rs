@@ -143,6 +143,7 @@ impl Simulation<'_> {
             Fault::TableDamage => return Ok(self.damage_tables(node)),
             Fault::SickDisk => return Ok(self.sicken()),
             Fault::NoRoom => return Ok(self.take_room()),
+            Fault::OldCopy => return Ok(self.return_old_copy()),
             Fault::Upgrade => self.push_engine(),
             Fault::Transfer => self.transfer(),
             Fault::Loss
@@ -223,7 +224,7 @@ impl Simulation<'_> {
         true
     }
 
-    fn block(&mut self, links: Vec<(usize, usize)>, lasts: u64, breaks: bool) {
+    pub(crate) fn block(&mut self, links: Vec<(usize, usize)>, lasts: u64, breaks: bool) {
         for (from, to) in &links {
             self.links.block(*from, *to, breaks);
             self.schedule_link_check(*from, *to, 4 * SECOND);

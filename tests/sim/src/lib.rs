@@ -16,6 +16,7 @@
 //!             ├─ faults, clocks               injected faults
 //!             ├─ sickness                     sick disks: the other nodes must keep serving
 //!             ├─ maintenance                  planned changes: no client may notice them
+//!             ├─ old_copies, strays           nodes return from old copies: never two clusters
 //!             ├─ read_leases                  changing settings; no lease outlasts an election
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
@@ -52,6 +53,7 @@ mod members;
 pub mod mutation;
 mod network;
 mod node;
+mod old_copies;
 mod operator;
 mod pipelines;
 pub mod plan;
@@ -64,5 +66,6 @@ mod sickness;
 pub mod simulation;
 mod steps;
 pub mod store;
+mod strays;
 mod table_damage;
 pub mod trace;

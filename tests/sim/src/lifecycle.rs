@@ -9,7 +9,7 @@ use crate::node::{Damage, Input, Misdirecting};
 use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use crate::store::SimStore;
-use outboard_node::stepped::{Settings, SteppedNode};
+use outboard_node::stepped::{CALL_WAIT, Settings, SteppedNode};
 use outboard_node::{Durability, Halt, HaltKind, StartError};
 use outboard_raft::{Config, NodeId};
 use outboard_wal::{CrashOutcome, Options};
@@ -35,11 +35,21 @@ impl Simulation<'_> {
             self.lose_engines(number);
         }
         self.maybe_lose_power_during_start(number);
-        let settings = self.settings(number);
+        let mut settings = self.settings(number);
         let node = &mut self.nodes[number];
         node.clocks.on_start(self.now);
         let now = node.clock(self.now);
         node.components.insert(Digest(settings.engine.digest().0));
+
+        if let Some(order) = &node.order {
+            match SteppedNode::give_up_log(&settings, Box::new(node.disk.clone()), order, now) {
+                Ok(loss) => settings.last_loss = loss,
+                Err(error) => return self.on_start_refused(number, error),
+            }
+            self.on_history_given_up(number);
+        }
+
+        let node = &self.nodes[number];
         let opened = SteppedNode::open(settings, Box::new(node.disk.clone()), node.store.clone(), now);
         self.trace.note(&[1, self.now, number as u64, u64::from(opened.is_ok())]);
         match opened {
@@ -82,11 +92,13 @@ impl Simulation<'_> {
         let node = &self.nodes[number];
         let components = node.components.iter().filter_map(|digest| self.engines.find(digest)).cloned();
         let lacks_engine = self.maintenance.lacks_engine(number);
+        let waits_for_calls = node.begun && self.plan.mutation != Some(Mutation::CallsNotAwaited);
         Settings {
             node: node.id,
             voters: (1..=self.plan.nodes).map(NodeId).collect(),
             cluster: CLUSTER,
             begun: node.begun,
+            call_wait: if waits_for_calls { CALL_WAIT } else { Duration::ZERO },
             diverged: node.diverged,
             compare_pause: Duration::from_micros(self.plan.compare_us),
             last_loss: node.last_loss,
@@ -145,6 +157,7 @@ impl Simulation<'_> {
         let persist = self.streams.times.between(self.plan.persist_us / 2, self.plan.persist_us);
         self.plan_in(persist, Step::Persist { node: number, epoch });
         self.check_links(number, 500 * MILLI);
+        self.watch_if_stray(number)?;
         self.settle(number)
     }
 
@@ -193,6 +206,7 @@ impl Simulation<'_> {
 
     /// Handles a node that halts, and checks that it had a reason.
     pub(crate) fn on_halt(&mut self, number: usize, halt: Halt) -> Checked {
+        let is_old_copy = self.is_old_copy(number);
         let node = &mut self.nodes[number];
         self.trace.line(self.now, || format!("{} halts: {}", node.id, halt.reason));
         self.trace.note(&[9, self.now, number as u64]);
@@ -205,7 +219,7 @@ impl Simulation<'_> {
             HaltKind::Disk => {
                 [Fault::FailedSync, Fault::FailedPersist].iter().any(|fault| self.plan.rate(*fault).is_some())
             }
-            HaltKind::Corruption => node.damage.is_some() || node.misdirecting == Misdirecting::Landed,
+            HaltKind::Corruption => node.damage.is_some() || node.misdirecting == Misdirecting::Landed || is_old_copy,
             HaltKind::DamagedTables
             | HaltKind::Machine
             | HaltKind::NewerFormat
@@ -322,6 +336,7 @@ impl Simulation<'_> {
             | Input::PeerUp(_)
             | Input::PeerDown(_)
             | Input::PeerStopped(_)
+            | Input::Disowned(_)
             | Input::SnapshotSent { .. }
             | Input::Component { .. }
             | Input::Stop => None,
@@ -358,7 +373,9 @@ fn tolerates_data_loss(mutation: Option<Mutation>) -> bool {
             | Mutation::ReceiptsDropped
             | Mutation::LossesAllowed
             | Mutation::OrderIgnored
-            | Mutation::OverrunsIgnored,
+            | Mutation::OverrunsIgnored
+            | Mutation::CallsNotAwaited
+            | Mutation::ReportsDropped,
         )
         | None => false,
     }

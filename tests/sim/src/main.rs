@@ -40,6 +40,9 @@ struct Arguments {
     /// Let connections pipeline expensive writes, and check that no other client waits for long.
     #[arg(long, conflicts_with_all = ["sick_minority", "maintenance"])]
     greedy: bool,
+    /// Grow a cluster from one voter, return its nodes from old copies, and check that there is only one cluster.
+    #[arg(long, conflicts_with_all = ["sick_minority", "maintenance", "greedy"])]
+    old_copies: bool,
     /// Disable these faults (separated by commas).
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
@@ -97,6 +100,8 @@ impl Arguments {
             Plan::with_maintenance(seed)
         } else if self.greedy {
             Plan::with_greedy_clients(seed)
+        } else if self.old_copies {
+            Plan::with_old_copies(seed)
         } else {
             Plan::of(seed)
         };

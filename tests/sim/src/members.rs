@@ -11,7 +11,7 @@
 
 use crate::checks::{Checked, violation};
 use crate::clients::Purpose;
-use crate::node::SimNode;
+use crate::node::{Input, SimNode};
 use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_raft::{Index, Membership, NodeId};
@@ -30,6 +30,8 @@ const ATTEMPTS_MAX: u32 = 8;
 const LATE_CHANGE_US: u64 = 15 * SECOND;
 /// Maximum number of members.
 const MEMBERS_MAX: usize = 7;
+/// Percentage of the tasks that add a voter, while a cluster is too small for old copies.
+const GROWTH_PERCENT: u32 = 80;
 /// Lifetime of a token, in milliseconds. It is longer than any jump of a clock.
 const TOKEN_TTL_MS: u64 = 20 * 24 * 3_600_000;
 
@@ -63,7 +65,7 @@ impl OperatorState {
 impl Simulation<'_> {
     /// Starts another task. Returns false if one is pending or none is possible.
     pub(crate) fn begin_task(&mut self) -> bool {
-        let missing = self.nodes.iter().any(SimNode::is_missing_data);
+        let missing = self.nodes.iter().any(SimNode::is_missing_data) || self.old_copies.returned.is_some();
         if self.operator.task.is_some() || missing && self.operator.late_change_until > self.now {
             return false;
         }
@@ -77,6 +79,13 @@ impl Simulation<'_> {
     fn choose_task(&mut self) -> Option<OperatorTask> {
         let membership = self.checks.membership().clone();
         let may_join = self.operator.tokens < self.plan.joins_max && membership.members().len() < MEMBERS_MAX;
+
+        // Old copies return only to a cluster of three voters or more.
+        let must_grow = self.plan.has_old_copies() && joined(&membership).len() < 3;
+        if must_grow && may_join && self.fault_random(Fault::Membership).percent(GROWTH_PERCENT) {
+            return Some(OperatorTask::Token { role: NodeRole::Voter, replaces: None });
+        }
+
         let random = self.fault_random(Fault::Membership);
         let choice = random.below(100);
         let forced = random.percent(15);
@@ -264,16 +273,25 @@ impl Simulation<'_> {
         self.figures.removal_notices += 1;
         self.end_process(number);
         self.nodes[number].is_removed = true;
+        self.follow_old_copy();
     }
 
     /// Returns whether a node would connect to a peer: the peer was not removed, and it is in the
-    /// address book, was known before there was one, or connects to this node.
+    /// address book, was known before there was one, connects to this node, or calls this address for
+    /// the node's successor.
     pub(crate) fn dials(&self, number: usize, peer: usize) -> bool {
         let node = &self.nodes[number];
         let id = self.nodes[peer].id;
         let Some(live) = &node.live else { return false };
         let is_known = node.known.contains(&id) || live.directory_nodes().any(|listed| listed == id);
-        (is_known || self.links.is_up(peer, number)) && !live.has_removed(id)
+        (is_known || self.links.is_up(peer, number) || self.calls_successor(peer, number)) && !live.has_removed(id)
+    }
+
+    /// Returns whether a caller expects another member at the address of a node.
+    fn calls_successor(&self, caller: usize, number: usize) -> bool {
+        let successor = self.old_copies.returned.as_ref().filter(|it| it.node == number).and_then(|it| it.successor);
+        let live = self.nodes[caller].live.as_ref();
+        successor.zip(live).is_some_and(|(successor, live)| live.directory_nodes().any(|listed| listed == successor))
     }
 
     /// Returns whether a peer rejects a node because the node was removed.
@@ -282,16 +300,19 @@ impl Simulation<'_> {
         self.nodes[peer].live.as_ref().is_some_and(|live| live.has_removed(id))
     }
 
-    /// Handles a peer's message that this node was removed. The node accepts it if a majority of
-    /// the other voters agrees.
+    /// Handles a peer's message that this node was removed. The node then does not lead. It ends if
+    /// a majority of the other voters agrees, or if the peer has joined after all that the node knows.
     pub(crate) fn on_rejected(&mut self, number: usize, by: usize) -> Checked {
+        self.push_input(number, Input::Disowned(true));
         let by = self.nodes[by].id;
         let node = &mut self.nodes[number];
         node.rejected_by.insert(by);
         let Some(live) = &node.live else { return Ok(()) };
         let others = live.voters().iter().filter(|voter| **voter != node.id);
         let rejections: Vec<bool> = others.map(|voter| node.rejected_by.contains(voter)).collect();
-        if rejections.iter().filter(|rejected| **rejected).count() * 2 <= rejections.len() {
+        let is_majority = rejections.iter().filter(|rejected| **rejected).count() * 2 > rejections.len();
+        let is_later = live.directory_nodes().all(|listed| listed != by) && !live.has_removed(by);
+        if !is_majority && !is_later {
             return Ok(());
         }
         let id = node.id;
@@ -315,6 +336,9 @@ impl Simulation<'_> {
 
     /// Returns whether one more voter may lose its data, temporarily or permanently.
     pub(crate) fn may_damage(&self) -> bool {
+        if self.old_copies.returned.is_some() {
+            return false;
+        }
         let memberships = self.checks.possible_memberships();
         let no_change = !matches!(self.operator.task, Some(OperatorTask::Change { .. }))
             && self.operator.late_change_until <= self.now;
@@ -337,8 +361,9 @@ impl Simulation<'_> {
 
     fn count_missing_data(&self, voters: &BTreeSet<NodeId>) -> usize {
         let is_damaged = |voter: &&NodeId| {
-            let node = self.nodes.get(voter.0 as usize - 1);
-            node.is_none_or(|node| node.is_missing_data() || self.has_wrong_state(node))
+            let number = voter.0 as usize - 1;
+            let node = self.nodes.get(number);
+            node.is_none_or(|node| node.is_missing_data() || self.has_wrong_state(node) || self.is_old_copy(number))
         };
         voters.iter().filter(is_damaged).count()
     }
@@ -367,6 +392,7 @@ fn after(mut voters: BTreeSet<NodeId>, change: MemberChange) -> BTreeSet<NodeId>
             voters.remove(&NodeId(old));
             voters.insert(NodeId(new));
         }
+        MemberChange::Switch { .. } => unreachable!("the simulator has no standbys"),
     }
     voters
 }

@@ -43,11 +43,15 @@ pub enum Mutation {
     OrderIgnored,
     /// The cluster stays at a format level whose entries do not say how much fuel they should need.
     OverrunsIgnored,
+    /// A node that restarts stands for election without waiting for the calls of other members.
+    CallsNotAwaited,
+    /// An old copy gets no report about the history of its peers.
+    ReportsDropped,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 19] = [
+    pub const ALL: [Mutation; 21] = [
         Mutation::SyncsDropped,
         Mutation::AckBeforeSync,
         Mutation::DiskGoesBack,
@@ -67,6 +71,8 @@ impl Mutation {
         Mutation::LossesAllowed,
         Mutation::OrderIgnored,
         Mutation::OverrunsIgnored,
+        Mutation::CallsNotAwaited,
+        Mutation::ReportsDropped,
     ];
 
     /// Returns the name on the command line.
@@ -91,6 +97,8 @@ impl Mutation {
             Mutation::LossesAllowed => "losses-allowed",
             Mutation::OrderIgnored => "order-ignored",
             Mutation::OverrunsIgnored => "overruns-ignored",
+            Mutation::CallsNotAwaited => "calls-not-awaited",
+            Mutation::ReportsDropped => "reports-dropped",
         }
     }
 }

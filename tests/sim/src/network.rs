@@ -5,6 +5,9 @@
 //! duplicated, delayed, reordered, or delivered to a later epoch of a node. Forwarded requests and
 //! their responses have the guarantees of QUIC: they arrive at most once, and only at the process
 //! that the connection leads to. Frames of one lane stay in order unless a fault changes that.
+//!
+//! Where old copies return, no frame outlasts its connection, because the next process of a node may
+//! have another history.
 
 use crate::checks::{Checked, violation};
 use crate::mutation::Mutation;
@@ -105,6 +108,9 @@ impl Simulation<'_> {
                 self.inspect_frame(from, to, &bytes)?;
             }
             let to = to.0 as usize - 1;
+            if self.drops_report(from, to, &bytes) {
+                continue;
+            }
             if let Some(epoch) = self.links.leads_to(from, to) {
                 let bytes = self.maybe_alter(from, to, bytes);
                 self.carry(from, to, epoch, lane, bytes);
@@ -114,6 +120,7 @@ impl Simulation<'_> {
     }
 
     fn inspect_frame(&mut self, from: usize, to: NodeId, bytes: &Bytes) -> Checked {
+        let is_stray = self.is_stray(from);
         let from = NodeId(from as u64 + 1);
         let Ok(message) = PeerMessage::decode(bytes, from, to) else {
             return violation("frames", format!("{from} sends a frame that can't be decoded"));
@@ -121,7 +128,11 @@ impl Simulation<'_> {
         match message {
             PeerMessage::Raft(envelope) => {
                 self.trace.line(self.now, || format!("  {envelope}"));
-                self.checks.on_message(from, to, envelope.term, &envelope.message)
+                if is_stray { Ok(()) } else { self.checks.on_message(from, to, envelope.term, &envelope.message) }
+            }
+            PeerMessage::Lineage(report) => {
+                self.trace.line(self.now, || format!("  {from} tells {to} {report:?}"));
+                Ok(())
             }
             PeerMessage::Forward { .. }
             | PeerMessage::ForwardReply { .. }
@@ -139,6 +150,9 @@ impl Simulation<'_> {
             | PeerMessage::ReadLease(_)
             | PeerMessage::Succession(_)
             | PeerMessage::Claims(_)
+            | PeerMessage::Standby(_)
+            | PeerMessage::Relay { .. }
+            | PeerMessage::Relayed(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }
@@ -166,16 +180,18 @@ impl Simulation<'_> {
             return;
         }
         if self.should_inject(Fault::Loss) {
-            return;
+            return self.on_frame_hindered(from, to);
         }
+        let from_epoch = self.nodes[from].epoch;
         let (low, high) = self.plan.latency_us;
         let mut at = self.now + self.streams.net.between(low, high);
         if self.should_inject(Fault::Delay) {
             at += self.fault_random(Fault::Delay).scale(5 * MILLI, 4 * SECOND);
+            self.on_frame_hindered(from, to);
         }
         if is_consensus(&bytes) && self.should_inject(Fault::Duplication) {
             let again = at + self.fault_random(Fault::Duplication).scale(MILLI, 5 * SECOND);
-            self.plan_at(again, Step::Arrive { from, to, epoch, bytes: bytes.clone() });
+            self.plan_at(again, Step::Arrive { from, from_epoch, to, epoch, bytes: bytes.clone() });
         }
         if self.should_inject(Fault::Reordering) {
             at += self.fault_random(Fault::Reordering).scale(MILLI, 100 * MILLI);
@@ -186,7 +202,7 @@ impl Simulation<'_> {
             *last = at;
         }
         self.figures.frames += 1;
-        self.plan_at(at, Step::Arrive { from, to, epoch, bytes });
+        self.plan_at(at, Step::Arrive { from, from_epoch, to, epoch, bytes });
     }
 
     /// Decides whether a fault with a probability occurs now, and counts it.
@@ -202,11 +218,22 @@ impl Simulation<'_> {
         occurs
     }
 
-    pub(crate) fn on_arrive(&mut self, from: usize, to: usize, epoch: u64, bytes: Bytes) -> Checked {
-        if self.nodes[to].epoch == epoch || is_consensus(&bytes) {
+    pub(crate) fn on_arrive(&mut self, from: usize, from_epoch: u64, to: usize, epoch: u64, bytes: Bytes) -> Checked {
+        let is_for_this_process = self.nodes[to].epoch == epoch;
+        let arrives = if self.plan.has_old_copies() {
+            is_for_this_process && !self.has_restarted(from, from_epoch)
+        } else {
+            is_for_this_process || is_consensus(&bytes)
+        };
+        if arrives {
             self.push_input(to, Input::Frame { from, bytes });
         }
         Ok(())
+    }
+
+    /// Returns whether a node has started again since the process of this epoch.
+    fn has_restarted(&self, number: usize, epoch: u64) -> bool {
+        self.nodes[number].epoch > epoch + 1
     }
 
     /// Answers a node that asks whether the process of a peer has ended. Half of the networks
@@ -245,8 +272,9 @@ impl Simulation<'_> {
             return Ok(());
         }
         let mut reachable = self.nodes[peer].live.is_some() && !self.links.is_broken(node, peer);
+        reachable &= !self.plan.churns() || self.dials(node, peer);
         let rejected = reachable && self.plan.churns() && self.rejects(peer, node);
-        reachable &= !self.plan.churns() || !rejected && self.dials(node, peer);
+        reachable &= !rejected;
         let now = reachable.then_some(self.nodes[peer].epoch);
         let at = self.links.at(node, peer);
         let before = std::mem::replace(&mut self.links.up[at], now);
@@ -265,7 +293,9 @@ impl Simulation<'_> {
             self.push_input(node, Input::PeerDown(peer));
         }
         if now.is_some() {
-            self.nodes[node].rejected_by.remove(&NodeId(peer as u64 + 1));
+            if self.nodes[node].rejected_by.remove(&NodeId(peer as u64 + 1)) {
+                self.push_input(node, Input::Disowned(!self.nodes[node].rejected_by.is_empty()));
+            }
             self.push_input(node, Input::PeerUp(peer));
             if self.plan.churns() && !self.links.is_up(peer, node) {
                 // A node that accepts a connection also connects to the peer.
@@ -304,7 +334,8 @@ impl Simulation<'_> {
     pub(crate) fn on_snapshot_arrive(&mut self, snapshot: SnapshotInTransit) -> Checked {
         let SnapshotInTransit { from, from_epoch, to, term, meta, frames } = snapshot;
         let at = meta.position;
-        let arrives = self.links.is_up(from, to) && !self.links.is_blocked(from, to);
+        let is_outdated = self.plan.has_old_copies() && self.has_restarted(from, from_epoch);
+        let arrives = self.links.is_up(from, to) && !self.links.is_blocked(from, to) && !is_outdated;
         let now = self.nodes[to].clock(self.now);
         let mut ok = false;
         if let Some(live) = self.nodes[to].live.as_mut().filter(|_| arrives) {

@@ -16,6 +16,7 @@ use outboard_store::View;
 use outboard_wal::MemDisk;
 use outboard_wire::client::{Owner, Request};
 use outboard_wire::command::Digest;
+use outboard_wire::standby::Rejoining;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ pub(crate) enum Input {
     PeerUp(usize),
     PeerDown(usize),
     PeerStopped(NodeId),
+    Disowned(bool),
     Request { ticket: Ticket, owner: Owner, request: Request },
     ListenerRequest { ticket: Ticket, client: ListenerClient, request: Request },
     SnapshotSent { to: NodeId, at: Position, ok: bool },
@@ -85,6 +87,8 @@ pub(crate) struct SimNode {
     pub(crate) lost: bool,
     /// The node has removed wrong or damaged tables and has not installed a snapshot yet.
     pub(crate) diverged: bool,
+    /// The order to give up its data, which the next start carries out.
+    pub(crate) order: Option<Rejoining>,
     /// The node refused to start and stays down until the faults have ended.
     pub(crate) refused: bool,
     /// The node does not come back, because its data is lost for good or it was removed.
@@ -131,6 +135,7 @@ impl SimNode {
             misdirecting: Misdirecting::No,
             lost: false,
             diverged: false,
+            order: None,
             refused: false,
             is_removed: false,
             loses_power: false,

@@ -87,11 +87,13 @@ pub enum Fault {
     SickDisk,
     /// Leaves so little space on all disks that jobs are no longer handed out.
     NoRoom,
+    /// Starts a node from an old copy of its disks.
+    OldCopy,
 }
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Fault; 36] = [
+    pub const ALL: [Fault; 37] = [
         Fault::Loss,
         Fault::Duplication,
         Fault::Reordering,
@@ -128,6 +130,7 @@ impl Fault {
         Fault::TableDamage,
         Fault::SickDisk,
         Fault::NoRoom,
+        Fault::OldCopy,
     ];
 
     /// Returns the name on the command line and in the report.
@@ -169,6 +172,7 @@ impl Fault {
             Fault::TableDamage => "table-damage",
             Fault::SickDisk => "sick-disk",
             Fault::NoRoom => "no-room",
+            Fault::OldCopy => "old-copy",
         }
     }
 
@@ -258,6 +262,8 @@ pub struct Plan {
     pub has_greedy_clients: bool,
     /// Every node tells its leader that it is ready. The checks of planned changes must then fail.
     pub feigns_readiness: bool,
+    /// The cluster grows from one voter, so that its nodes can return from copies of any age.
+    pub grows: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
     pub watches_disks: bool,
     /// Rate of each fault.
@@ -309,6 +315,7 @@ impl Plan {
             is_maintenance: false,
             has_greedy_clients: false,
             feigns_readiness: false,
+            grows: false,
             watches_disks: true,
             mutation: None,
         };
@@ -364,9 +371,47 @@ impl Plan {
         }
     }
 
+    /// Draws a plan in which a cluster grows from one voter, and its nodes return from old copies.
+    pub fn with_old_copies(seed: u64) -> Plan {
+        let drawn = Plan::of(seed);
+        let mut random = Random::of(seed, "old copies");
+
+        // Other faults are rarer here, because a copy returns only while no other disk lacks data.
+        let rarer = |(fault, rate): &(Fault, Rate)| match rate {
+            Rate::EveryUs(mean) => (*fault, Rate::EveryUs((*mean).max(3 * SECOND))),
+            Rate::PerMillion(_) => (*fault, *rate),
+        };
+        let is_kept = |(fault, _): &&(Fault, Rate)| !matches!(fault, Fault::Membership | Fault::SilentCorruption);
+        let mut rates: Vec<(Fault, Rate)> = drawn.rates.iter().filter(is_kept).map(rarer).collect();
+        rates.push((Fault::Membership, Rate::EveryUs(random.scale(300 * MILLI, 2 * SECOND))));
+        rates.push((Fault::OldCopy, Rate::EveryUs(random.scale(100 * MILLI, SECOND))));
+
+        Plan {
+            nodes: 1,
+            joins_max: JOINS_MAX,
+            faults_us: random.between(12 * SECOND, 20 * SECOND),
+            clients: drawn.clients.min(3),
+            pause_us: drawn.pause_us.max(300 * MILLI),
+            persist_us: drawn.persist_us.min(SECOND),
+            // The models of these know one history only.
+            queues: false,
+            pipelines: 0,
+            read_leases: false,
+            grows: true,
+            rates,
+            ..drawn
+        }
+    }
+
     /// Draws a plan in which a guarantee is broken, of the kind whose checks can find that.
     pub fn with_mutation(seed: u64, mutation: Mutation) -> Plan {
-        let draw = if mutation == Mutation::OverrunsIgnored { Plan::with_greedy_clients } else { Plan::of };
+        let draw = if mutation == Mutation::OverrunsIgnored {
+            Plan::with_greedy_clients
+        } else if matches!(mutation, Mutation::CallsNotAwaited | Mutation::ReportsDropped) {
+            Plan::with_old_copies
+        } else {
+            Plan::of
+        };
         draw(seed).mutated(mutation)
     }
 
@@ -402,6 +447,11 @@ impl Plan {
         self.is_maintenance || self.rate(Fault::Membership).or(self.rate(Fault::Wipe)).is_some()
     }
 
+    /// Returns whether nodes may return from old copies.
+    pub fn has_old_copies(&self) -> bool {
+        self.rate(Fault::OldCopy).is_some()
+    }
+
     /// Returns the rate of this fault, if it is enabled.
     pub fn rate(&self, fault: Fault) -> Option<Rate> {
         self.rates.iter().find(|(drawn, _)| *drawn == fault).map(|(_, rate)| *rate)
@@ -427,6 +477,7 @@ impl Plan {
             Plan { checks_service: true, .. } => (Plan::with_sick_minority(self.seed), " --sick-minority"),
             Plan { is_maintenance: true, .. } => (Plan::with_maintenance(self.seed), " --maintenance"),
             Plan { has_greedy_clients: true, .. } => (Plan::with_greedy_clients(self.seed), " --greedy"),
+            Plan { grows: true, .. } => (Plan::with_old_copies(self.seed), " --old-copies"),
             _ => (Plan::of(self.seed), ""),
         };
         let mut line = format!("cargo run --release -p outboard-sim -- --seed {}{kind}", self.seed);
@@ -469,7 +520,8 @@ const SNAPSHOT_CUT_PER_MILLION_MIN: u32 = 300_000;
 fn rates(random: &mut Random) -> Vec<(Fault, Rate)> {
     let share = *random.pick(&[0, 10, 25, 45, 70]);
     let mut rates = Vec::new();
-    for fault in Fault::ALL {
+    // Old copies need a cluster that grows.
+    for fault in Fault::ALL.into_iter().filter(|fault| *fault != Fault::OldCopy) {
         // Drawn even if it is not used, so that the other faults draw the same numbers in every
         // case.
         let wanted = matches!(fault, Fault::Upgrade | Fault::SnapshotCut | Fault::Membership | Fault::ClockJump);

@@ -98,6 +98,14 @@ pub struct Figures {
     pub restored: u64,
     /// Nodes that set damaged tables aside.
     pub set_aside: u64,
+    /// Old copies that caught up with the cluster.
+    pub copies_caught_up: u64,
+    /// Old copies in which their node was the only voter.
+    pub strays: u64,
+    /// Writes that such copies acknowledged while nobody could tell them better.
+    pub stray_writes: u64,
+    /// Such copies that gave up their data to rejoin the cluster.
+    pub rejoined: u64,
     /// Damaged logs that a start detected.
     pub damage_reported: u64,
     /// Damage that affected no data that was still needed.
@@ -170,6 +178,10 @@ impl Figures {
             snapshots,
             restored,
             set_aside,
+            copies_caught_up,
+            strays,
+            stray_writes,
+            rejoined,
             damage_reported,
             damage_harmless,
             healed_us,
@@ -213,6 +225,10 @@ impl Figures {
         self.snapshots += snapshots;
         self.restored += restored;
         self.set_aside += set_aside;
+        self.copies_caught_up += copies_caught_up;
+        self.strays += strays;
+        self.stray_writes += stray_writes;
+        self.rejoined += rejoined;
         self.damage_reported += damage_reported;
         self.damage_harmless += damage_harmless;
         self.healed_us += healed_us;
@@ -255,6 +271,10 @@ impl fmt::Display for Figures {
         writeln!(f, "{} damaged logs detected, {} with harmless damage", self.damage_reported, self.damage_harmless)?;
         write!(f, "{} nodes joined, {} nodes notified of their removal, ", self.joined, self.removal_notices)?;
         writeln!(f, "{} membership changes, {} refused changes", self.changes, self.changes_refused)?;
+        if self.of(Fault::OldCopy) > 0 {
+            write!(f, "{} old copies caught up, {} were the only voter, ", self.copies_caught_up, self.strays)?;
+            writeln!(f, "{} of these rejoined, {} writes while cut off", self.rejoined, self.stray_writes)?;
+        }
         let mean = self.healed_us as f64 / 1e6 / self.schedules.max(1) as f64;
         let longest = self.healed_max_us as f64 / 1e6;
         writeln!(f, "recovery after the last fault took {mean:.2} simulated seconds on average, {longest:.2} at most")?;

@@ -19,6 +19,7 @@ use crate::maintenance::Maintenance;
 use crate::members::OperatorState;
 use crate::network::Links;
 use crate::node::SimNode;
+use crate::old_copies::OldCopies;
 use crate::pipelines::{PipelineStep, Pipelines};
 use crate::plan::{Fault, MILLI, Plan, Rate};
 use crate::queues::{QueueStep, Queues};
@@ -77,6 +78,7 @@ pub(crate) enum Step {
     /// A frame arrives.
     Arrive {
         from: usize,
+        from_epoch: u64,
         to: usize,
         /// The receiver's epoch to which the connection leads.
         epoch: u64,
@@ -139,6 +141,13 @@ pub(crate) enum Step {
     ServiceCheck,
     /// Advances the planned changes, and checks them.
     Maintenance,
+    /// Copies the disks of some node.
+    TakeCopy,
+    /// Writes to an old copy that could lead alone, and notes whom it can reach.
+    WatchStray {
+        node: usize,
+        epoch: u64,
+    },
     Heal,
     /// Checks whether the cluster has recovered.
     Probe,
@@ -209,6 +218,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) greed: Greed,
     pub(crate) sick_disks: SickDisks,
     pub(crate) maintenance: Maintenance,
+    pub(crate) old_copies: OldCopies,
     pub(crate) real_time: RealTime,
     pub(crate) operations: Vec<Operation>,
     /// Number of timestamps that the history has used.
@@ -272,6 +282,7 @@ impl<'a> Simulation<'a> {
             greed: Greed::default(),
             sick_disks: SickDisks::default(),
             maintenance: Maintenance::default(),
+            old_copies: OldCopies::default(),
             real_time: RealTime::default(),
             operations: Vec::new(),
             timestamps: 0,
@@ -307,6 +318,9 @@ impl<'a> Simulation<'a> {
         }
         if self.plan.has_greedy_clients {
             self.plan_in(0, Step::Greed(GreedStep::Connect));
+        }
+        if self.plan.has_old_copies() {
+            self.plan_in(0, Step::TakeCopy);
         }
         for (fault, rate) in &self.plan.rates {
             if let Rate::EveryUs(mean) = rate {
@@ -358,7 +372,7 @@ impl<'a> Simulation<'a> {
             Step::Queries { node, epoch } => self.on_queries(node, epoch),
             Step::Persist { node, epoch } => self.on_persist(node, epoch),
             Step::Start { node } => self.on_start(node),
-            Step::Arrive { from, to, epoch, bytes } => self.on_arrive(from, to, epoch, bytes),
+            Step::Arrive { from, from_epoch, to, epoch, bytes } => self.on_arrive(from, from_epoch, to, epoch, bytes),
             Step::LinkCheck { node, peer } => self.on_link_check(node, peer),
             Step::SnapshotArrive(snapshot) => self.on_snapshot_arrive(*snapshot),
             Step::SnapshotEnd { node, epoch, to, at, ok } => self.on_snapshot_end(node, epoch, to, at, ok),
@@ -381,6 +395,8 @@ impl<'a> Simulation<'a> {
             Step::FaultEnd(end) => self.on_fault_end(end),
             Step::ServiceCheck => self.check_service(),
             Step::Maintenance => self.on_maintenance(),
+            Step::TakeCopy => self.on_take_copy(),
+            Step::WatchStray { node, epoch } => self.on_watch_stray(node, epoch),
             Step::Heal => self.on_heal(),
             Step::Probe => self.on_probe(),
         }
@@ -419,6 +435,8 @@ impl<'a> Simulation<'a> {
             | Step::FaultEnd(_)
             | Step::ServiceCheck
             | Step::Maintenance
+            | Step::TakeCopy
+            | Step::WatchStray { .. }
             | Step::Heal
             | Step::Probe => return Some(step),
         };

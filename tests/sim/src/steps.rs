@@ -10,6 +10,7 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::sickness::Part;
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
+use outboard_node::stepped::FlushOutput;
 use outboard_raft::{Entry, NodeId, Payload};
 use outboard_wire::client::{Request, ResponseFrame};
 use outboard_wire::command::TimestampedCommand;
@@ -105,21 +106,13 @@ impl Simulation<'_> {
             node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
         }
         let epoch = node.epoch;
-        self.checks.on_appended(live, &output.appended)?;
-        self.checks.on_committed(live, &output.committed)?;
-        self.checks.on_state(live, epoch)?;
         let lease_reads = live.metrics().lease_reads();
         self.figures.lease_reads += lease_reads - std::mem::replace(&mut node.lease_reads, lease_reads);
-        // After a silent corruption, the nodes legitimately differ.
-        if self.figures.of(Fault::SilentCorruption) == 0 {
-            self.checks.on_state_hashes(live.raft().id(), &output.state_hashes)?;
+        self.follow_stray(number);
+        if !self.is_stray(number) {
+            self.check_output(number, &output)?;
         }
-        self.check_read_leases()?;
-        self.note_writes(&output.committed);
-        self.note_expected_fuel(&output.committed);
-        if output.appended.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
-            self.record_wrong_clocks();
-        }
+        self.follow_old_copy();
         if self.trace.is_recording() {
             self.trace_state(number);
         }
@@ -142,6 +135,9 @@ impl Simulation<'_> {
         if let Some(what) = output.damaged {
             return self.on_damage_found(number, &what);
         }
+        if let Some(order) = output.rejoins {
+            return self.on_rejoin(number, order);
+        }
         if let Some(at) = output.removed_at {
             return self.on_left(number, at);
         }
@@ -149,6 +145,28 @@ impl Simulation<'_> {
             return self.on_stopped(number);
         }
         self.settle(number)
+    }
+
+    /// Checks that what a node has done fits the one history of the cluster, and takes note of it.
+    fn check_output(&mut self, number: usize, output: &FlushOutput) -> Checked {
+        let node = &self.nodes[number];
+        let Some(live) = &node.live else { return Ok(()) };
+        self.checks.on_appended(live, &output.appended)?;
+        self.checks.on_committed(live, &output.committed)?;
+        self.checks.on_state(live, node.epoch)?;
+        // After a silent corruption, the nodes legitimately differ.
+        if self.figures.of(Fault::SilentCorruption) == 0 {
+            self.checks.on_state_hashes(node.id, &output.state_hashes)?;
+        }
+        self.check_read_leases()?;
+
+        self.note_writes(&output.committed);
+        self.note_expected_fuel(&output.committed);
+        if output.appended.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
+            self.record_wrong_clocks();
+            self.maybe_copy_at_change(number);
+        }
+        Ok(())
     }
 
     fn trace_state(&mut self, number: usize) {
@@ -182,6 +200,7 @@ impl Simulation<'_> {
             Input::PeerUp(peer) => live.on_peer_up(NodeId(peer as u64 + 1), now),
             Input::PeerDown(peer) => live.on_peer_down(NodeId(peer as u64 + 1), now),
             Input::PeerStopped(peer) => live.on_peer_stopped(peer, now),
+            Input::Disowned(is_disowned) => live.on_disowned(is_disowned, now),
             Input::Request { ticket, owner, request } => {
                 let late = late_us(&request);
                 node.waiting.push((ticket, live.on_request(owner, request, now), late));
@@ -267,6 +286,9 @@ impl Simulation<'_> {
             // A worker that finds damage ends, and its requests end like those of a lost connection.
             if response.is_none() && !self.nodes[number].store.was_damaged() {
                 return violation("responses", format!("{} dropped a request", self.nodes[number].id));
+            }
+            if let Some(response) = &response {
+                self.check_stray_response(number, ticket, response)?;
             }
             match (response, receipt) {
                 (Some(response), Some(receipt)) => self.begin_delivery(number, ticket, response, receipt),
@@ -365,7 +387,9 @@ impl Simulation<'_> {
         }
         let (at, running) = live.running();
         self.trace.note(&[6, self.now, number as u64, at.index.0]);
-        self.checks.on_running(self.nodes[number].id, at, running)?;
+        if !self.is_stray(number) {
+            self.checks.on_running(self.nodes[number].id, at, running)?;
+        }
         self.charge_fuel(number);
         self.nodes[number].tables_planned = false;
         self.wake(number);

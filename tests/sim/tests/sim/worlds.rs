@@ -168,6 +168,19 @@ fn no_client_waits_long_beside_connections_that_pipeline_expensive_writes(tier: 
 }
 both_tiers!(no_client_waits_long_beside_connections_that_pipeline_expensive_writes);
 
+fn an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster(tier: Tier) {
+    let figures = assert_all_hold(campaign(0..tier.pick(3, 100), 1, Plan::with_old_copies));
+    assert!(figures.copies_caught_up > figures.schedules / 2, "too few old copies: {figures}");
+    assert!(figures.rejoined > figures.schedules / 8 && figures.stray_writes > 0, "too few only voters: {figures}");
+}
+both_tiers!(an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster);
+
+#[test]
+fn an_old_copy_that_does_not_wait_for_calls_is_a_second_cluster() {
+    let outcome = campaign(0..40, 1, |seed| Plan::with_mutation(seed, Mutation::CallsNotAwaited));
+    assert_eq!(outcome.failures.first().map(|(_, failure)| failure.violation.check), Some("two clusters"));
+}
+
 /// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.
 #[test]
 #[ignore = "slow"]
@@ -233,6 +246,7 @@ fn the_checks_find_every_mutation() {
             Mutation::ReturnsOmitted => &["queues"],
             Mutation::ReceiptsDropped => &["repeats"],
             Mutation::OverrunsIgnored => &["fair turns"],
+            Mutation::CallsNotAwaited | Mutation::ReportsDropped => &["two clusters"],
             Mutation::OrderIgnored => &["order"],
             Mutation::WaitersPoll => &["waiting"],
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
