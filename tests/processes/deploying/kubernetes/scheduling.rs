@@ -32,7 +32,15 @@ fn outside_the_job_says_that_a_storage_class_or_machines_are_missing_and_its_adv
     helm.finish().assert_exit(1);
 
     // No cluster has run, so the pods without a machine hold up no smaller release.
+    release.values["replicas"] = 1.into();
+    release.finish(release.spawn("upgrade"));
+
+    // The running pod, which still has the strict rule, must not keep the others out.
+    release.values["replicas"] = 3.into();
+    let helm = release.spawn("upgrade");
+    release.wait_for_status("add machines, or set spread.hosts=preferred");
+    helm.interrupt();
+    helm.finish().assert_exit(1);
     release.values["spread"]["hosts"] = "preferred".into();
-    release.values["replicas"] = 2.into();
     release.finish(release.spawn("upgrade"));
 }

@@ -47,6 +47,7 @@ fn outside_an_upgrade_of_the_chart_protects_all_claims_and_keeps_pods_that_share
     release.values["image"] = SECOND.into();
     assert!(release.apply().text().contains("Some nodes share a machine"));
     assert_eq!(protected_claims(&kubernetes), [0, 1, 2, 3].map(|number| format!("data-outboard-{number}")));
+    queue.finish();
 
     // A cloud's webhook gives a pod the role of its account only when the pod is created.
     let before = kubernetes.incarnations();
@@ -56,7 +57,6 @@ fn outside_an_upgrade_of_the_chart_protects_all_claims_and_keeps_pods_that_share
 
     release.finish(kubernetes.program("helm").spawn(["rollback", "outboard", "2"]));
     assert_eq!(kubernetes.take_least_ready(), 2);
-    queue.finish();
 }
 
 #[test]

@@ -89,39 +89,42 @@
 {{- end }}
 
 {{- /*
-The value of spread.hosts, or its default. Installed pods that share a machine may have nowhere else to go, so an
-upgrade does not force them apart. `helm template` sees no pods.
+The value of spread.hosts, or its default, which gives way to the user's own rules for machines. Installed pods that
+share a machine may have nowhere else to go, so an upgrade does not force them apart. `helm template` sees no pods.
 */}}
 {{- define "outboard.spreadHosts" -}}
-{{- $default := "required" }}
-{{- if (.Values.affinity).podAntiAffinity }}
-  {{- $default = "none" }}
-{{- else if not .Values.spread.hosts }}
+{{- $hasOwnRule := (.Values.affinity).podAntiAffinity }}
+{{- range .Values.topologySpreadConstraints }}
+  {{- $hasOwnRule = or $hasOwnRule (eq .topologyKey "kubernetes.io/hostname") }}
+{{- end }}
+{{- .Values.spread.hosts | default (or $hasOwnRule (include "outboard.sharesMachine" .) | empty
+  | ternary "required" "preferred") }}
+{{- end }}
+
+{{- /* Not empty if spread.hosts is unset, and two of the installed pods run on one machine. */}}
+{{- define "outboard.sharesMachine" -}}
+{{- if not .Values.spread.hosts }}
   {{- $machines := list }}
   {{- range until (int .Values.replicas) }}
     {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "outboard.fullname" $) .) }}
     {{- $machines = append $machines (dig "spec" "nodeName" "" $pod) | compact }}
   {{- end }}
-  {{- if lt (len (uniq $machines)) (len $machines) }}
-    {{- $default = "preferred" }}
-  {{- end }}
+  {{- if lt (len (uniq $machines)) (len $machines) }}true{{ end }}
 {{- end }}
-{{- .Values.spread.hosts | default $default }}
 {{- end }}
 
 {{- /*
-The fields that spread the nodes. Hosts use anti-affinity, because the scheduler ignores all preferred spread
-constraints on a machine that lacks the label of one of them, such as the zone.
+The fields that spread the nodes. Preferred hosts use anti-affinity, because the scheduler ignores all preferred spread
+constraints on a machine that lacks the label of one of them, such as the zone. Required hosts use a constraint, because
+the anti-affinity of the running pods would also keep out the pods of a release that relaxes it.
 */}}
 {{- define "outboard.spread" -}}
 {{- $selector := dict "matchLabels" (include "outboard.nodeSelectorLabels" . | fromYaml) }}
+{{- $hosts := include "outboard.spreadHosts" . }}
 
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
-{{- $hosts := include "outboard.spreadHosts" . }}
-{{- if eq $hosts "required" }}
-  {{- $_ := set $affinity "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
-{{- else if and (eq $hosts "preferred") (not $affinity.podAntiAffinity) }}
+{{- if and (eq $hosts "preferred") (not $affinity.podAntiAffinity) }}
   {{- $terms := list (dict "weight" 100 "podAffinityTerm" $term) }}
   {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms) }}
 {{- end }}
@@ -137,6 +140,18 @@ constraints on a machine that lacks the label of one of them, such as the zone.
   {{- $constraints = list (merge $zones (dict "whenUnsatisfiable" "DoNotSchedule" "minDomains" 3)) }}
 {{- else if eq .Values.spread.zones "preferred" }}
   {{- $constraints = list (set $zones "whenUnsatisfiable" "ScheduleAnyway") }}
+{{- end }}
+
+{{- if eq $hosts "required" }}
+  {{- /* With a domain for each possible pod, some machine always counts as empty, so no machine gets two pods. */}}
+  {{- $all := list (merge (dict "maxSkew" 1 "minDomains" 15 "whenUnsatisfiable" "DoNotSchedule") $term) }}
+  {{- range $constraints }}
+    {{- /* Kubernetes accepts one such constraint for a key, and none is stricter than that one. */}}
+    {{- if or (ne .topologyKey $term.topologyKey) (ne .whenUnsatisfiable "DoNotSchedule") }}
+      {{- $all = append $all . }}
+    {{- end }}
+  {{- end }}
+  {{- $constraints = $all }}
 {{- end }}
 
 {{- with $affinity }}

@@ -22,6 +22,8 @@ const FAULT_TIMEOUT: Duration = Duration::from_secs(300);
 const START_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A container that has restarted so often and is not ready keeps crashing.
 const CRASHES_MIN: u64 = 3;
+/// The label that tells machines apart.
+const HOST_LABEL: &str = "kubernetes.io/hostname";
 
 /// One look at all pods.
 pub(super) struct Look {
@@ -210,8 +212,9 @@ fn obstacle(api: &Api, name: &str, pod: &Value) -> String {
     let verdict = verdict.split_once(". ").map_or(verdict, |(reason, _)| reason).trim_end_matches('.');
     let verdict = if verdict.is_empty() { "the scheduler has not placed it" } else { verdict };
 
-    let rule = &pod["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
-    let advice = if rule.is_array() && verdict.contains("anti-affinity") {
+    let mut constraints = pod["spec"]["topologySpreadConstraints"].as_array().into_iter().flatten();
+    let needs_own_machine = constraints.any(|it| it["topologyKey"] == HOST_LABEL && it["minDomains"].is_number());
+    let advice = if needs_own_machine && verdict.contains("topology spread") {
         Some("each node needs a machine of its own: add machines, or set spread.hosts=preferred".to_owned())
     } else {
         claims::obstacle(api, name)
