@@ -121,8 +121,9 @@ impl Machines {
         let (dir, listen) = (self.path("past"), free_addresses(1)[0].to_string());
         self.read("restore", &["--until", until, "--data-dir", &dir, "--listen", &listen]).ok();
 
-        let node = self.program.spawn(["start", "--data-dir", &dir, "--http", "off"]);
-        let get = ["-c", &format!("{dir}/admin.toml"), "get", "story", "--timeout", "60s"];
+        outboard_test_engines::add_compiled(dir.as_ref(), outboard_embedded::KV_BASIC);
+        let node = self.program.spawn(["start", "--data-dir", &dir, "--http", "off", "--engine", "kv-basic"]);
+        let get = ["-c", &format!("{dir}/admin.toml"), "get", "story"];
         let story = self.program.run(get).ok().text().to_owned();
         drop(node);
         fs::remove_dir_all(dir).expect("the directory can be deleted");
