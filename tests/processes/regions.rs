@@ -22,7 +22,7 @@ struct Regions {
 
 impl Regions {
     fn start(voters: usize, standbys: usize) -> Regions {
-        let mut cluster = Cluster::create_with_room(OUTBOARD, voters, standbys + 1).with_engine("redis").with_redis();
+        let mut cluster = Cluster::create_with_room(OUTBOARD, voters, standbys + 2).with_engine("redis").with_redis();
         cluster = cluster.started();
 
         let away = (0..standbys).map(|_| add_node(&mut cluster, &["--standby"])).collect();
@@ -114,6 +114,7 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
     assert_eq!(regions.cluster.redis_client(2).call(["SET", "only", "at home"]), Reply::ok());
     queue.wait_for_more();
     let home = regions.cluster.address(1).to_string();
+    regions.run("standby promote --yes").assert_exit(4).assert_stderr(["stop the voters first"]);
     wait_for("the lag to grow", || {
         let status = regions.run(&format!("status -o json --endpoint {home}")).document();
         status["standby_lag_ms"].as_u64().filter(|lag_ms| *lag_ms > 1_000)
@@ -252,6 +253,108 @@ fn standbys_that_lag_or_are_down_follow_the_one_that_is_promoted() {
 
     regions.cluster.start_node(1);
     assert_eq!(regions.cluster.wait_for_end(1), Some(6));
+}
+
+#[test]
+fn a_promotion_announces_all_that_a_stalled_standby_has_missed_and_takes_the_archive() {
+    let mut regions = Regions::start(1, 1);
+    let archive = regions.cluster.folder().join("archive");
+    for n in [1, 2] {
+        regions.cluster.terminate(n);
+        regions.cluster.set_environment(n, vec![("OUTBOARD_ARCHIVE".into(), utf8(&archive).into())]);
+        regions.cluster.start_node(n);
+        regions.cluster.wait_for_log(1, "this node writes the archive");
+    }
+    regions.cluster.caught_up();
+
+    // The news of the leader wait for the standby, and are old when it reads them.
+    regions.cluster.freeze(2);
+    let queue = Queue::start(regions.cluster.redis(1));
+    let home = regions.cluster.address(1).to_string();
+    wait_for("the lag to grow", || {
+        let status = regions.run(&format!("status -o json --endpoint {home}")).document();
+        status["standby_lag_ms"].as_u64().filter(|lag_ms| *lag_ms > 4_000)
+    });
+    regions.cluster.freeze(1);
+    let stalled_ms = queue.first_acknowledged_ms();
+    drop(queue);
+    regions.cluster.thaw(2);
+
+    let complete_until_ms = regions.plan_promotion()["complete_until_ms"].as_u64().expect("a time");
+    assert!(complete_until_ms <= stalled_ms, "the leader has seen no job at the standby");
+    regions.run("standby promote --yes").ok();
+
+    regions.cluster.thaw(1);
+    regions.wait_until_refusing(1);
+    regions.run("put only promoted").ok();
+    wait_for("the archive to have the write", || (restored(&regions, &archive)? == "promoted").then_some(()));
+
+    regions.cluster.kill(2);
+    regions.run("standby rejoin").assert_exit(5).assert_stderr(["delete the file superseded"]);
+}
+
+#[test]
+fn standbys_that_are_promoted_without_each_other_become_one_cluster_and_keep_their_writes() {
+    let mut regions = Regions::start(1, 2);
+    regions.cluster.kill_all();
+    for (n, value) in [(2, "first"), (3, "second")] {
+        regions.cluster.kill_all();
+        regions.cluster.start_node(n);
+        regions.plan_promotion();
+        regions.run("standby promote --yes").ok();
+        regions.run(&format!("put only {value}")).ok();
+    }
+
+    regions.cluster.start_all();
+    regions.wait_until_refusing(1);
+    regions.wait_until_refusing(2);
+    assert_eq!(regions.run("standby rejoin").ok().text(), "rejoined n1, n2");
+    regions.cluster.settled();
+    assert_eq!(regions.cluster.records_of(2)["only"], "second");
+    let [_, of_first_promotion] = &regions.outdated_backups()[..] else { panic!("each history has a backup") };
+    assert_eq!(restored(&regions, of_first_promotion).as_deref(), Some("first"));
+}
+
+#[test]
+fn a_standby_that_was_removed_and_promoted_stops_serving_when_it_reaches_its_cluster() {
+    let mut regions = Regions::start(1, 1);
+    regions.cluster.kill(2);
+    regions.run("member remove n2").ok();
+    regions.cluster.kill(1);
+    regions.cluster.start_node(2);
+    let [home, away] = [1, 2].map(|n| regions.cluster.address(n));
+    regions.run(&format!("standby promote --yes --endpoint {away}")).ok();
+
+    regions.cluster.start_node(1);
+    wait_for("the promoted node to step down", || {
+        let status = regions.run(&format!("status -o json --endpoint {away}")).document();
+        status["leader"].is_null().then_some(())
+    });
+    regions.run(&format!("put k v --endpoint {home}")).ok();
+}
+
+#[test]
+fn a_node_that_joined_the_old_region_late_does_not_take_the_place_of_the_new_member_with_its_id() {
+    let mut regions = Regions::start(1, 1);
+    regions.cluster.kill(2);
+    let late = add_node(&mut regions.cluster, &["--learner"]);
+    regions.cluster.start_node(late);
+    regions.cluster.wait_for_log(late, "this node is now a learner");
+    regions.cluster.kill_all();
+
+    regions.cluster.start_node(2);
+    regions.plan_promotion();
+    regions.run("standby promote --yes").ok();
+    let new = add_node(&mut regions.cluster, &["--learner"]);
+    regions.cluster.start_all();
+    regions.wait_until_refusing(1);
+    regions.wait_until_refusing(late);
+
+    let rejoined = regions.run("standby rejoin").ok().assert_stderr(["is not a member of the promoted cluster"]);
+    assert_eq!(rejoined.text(), "rejoined n1");
+    regions.cluster.kill(late);
+    regions.cluster.settled();
+    assert_eq!(regions.cluster.status().nodes().last().map(|node| node.name().to_owned()), Some(format!("n{new}")));
 }
 
 /// Prints the longest pause of a producer in each of six switches.

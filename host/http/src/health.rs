@@ -47,7 +47,8 @@ pub(crate) fn readiness(state: Option<&NodeState>) -> Vec<Check> {
     check("disk", why.is_none(), &|| why.unwrap_or_default().into());
     check("data", !status.suspended, &|| "the node lost data that its peers have not restored yet".into());
     check("region", !report.standby.is_superseded, &|| "a promoted standby has taken the place of this cluster".into());
-    check("shutdown", !report.is_leaving, &|| "the node is stopping, or about to be removed".into());
+    let is_leaving = report.is_leaving && !report.standby.is_superseded;
+    check("shutdown", !is_leaving, &|| "the node is stopping, or about to be removed".into());
     checks
 }
 

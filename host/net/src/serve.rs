@@ -191,7 +191,11 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
             let code = if shared.registry.is_removed(node) { CloseCode::Recovered } else { CloseCode::Superseded };
             code.close(&connection, None);
         }
-        (&Principal::Node(node), Purpose::LaterPeer) if !shared.registry.is_removed(node) => {
+        // The certificate of a removed node must not stop a cluster. Its own cluster stops instead.
+        (&Principal::Node(node), Purpose::LaterPeer) if shared.registry.is_removed(node) => {
+            reject(&shared, &connection, RejectReason::Removed)
+        }
+        (Principal::Node(_), Purpose::LaterPeer) => {
             refuse(&shared, Actor::UNKNOWN, address, &CloseCause::Refused(RejectReason::Protocol));
             shared.record_superseded();
             CloseCode::Outdated.close(&connection, None);

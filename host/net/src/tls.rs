@@ -55,7 +55,7 @@ const ALPN_DISCOVERY: &[u8] = b"outboard-discovery/1";
 /// Maximum number of earlier incarnations whose nodes learn that the cluster was recovered.
 const EARLIER_INCARNATIONS_MAX: usize = 64;
 /// Maximum number of later incarnations from whose calls a node learns that it was left behind.
-const LATER_INCARNATIONS_MAX: u64 = 8;
+const LATER_INCARNATIONS_MAX: u64 = 32;
 
 /// Returns the protocol name for nodes of one incarnation of the cluster. A node exchanges frames
 /// only with those of its own incarnation. That is 0 until the cluster is recovered from the loss

@@ -39,7 +39,12 @@ impl Archiver {
         let context = context.clone();
         let task = tokio::spawn(async move {
             let _guard = guard;
-            run(context, plan, name, current).await;
+            // The archive, and the lock of its directory, belong to the promoted cluster from then on.
+            let mut rivals = context.net.rivals();
+            tokio::select! {
+                () = run(context, plan, name, current) => {}
+                _ = rivals.wait_for(|rivals| rivals.is_superseded) => {}
+            }
         });
         Archiver { task, keeper }
     }

@@ -51,7 +51,7 @@
 //! - `format` is 2, or 1 in an older directory. It rises to 3 when the directory of the first
 //!   release is migrated.
 //! - `address` is the address that this node has last told the cluster (`addresses.rs`).
-//! - `incarnation` counts how often the cluster was recovered by hand, or its standby was promoted.
+//! - `incarnation` rises when the cluster is recovered by hand, or its standby is promoted.
 //! - `begun` is set at the first start, once the log exists. If the log is missing later, it was
 //!   lost, whatever the tables contain. The node's acknowledgements then do not count until peers
 //!   have restored the data.

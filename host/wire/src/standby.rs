@@ -53,12 +53,14 @@ pub struct Rejoining {
 pub struct StandbyReport {
     /// The node id.
     pub node: u64,
-    /// How often its cluster was recovered or promoted.
+    /// The incarnation of its cluster, which rises with each recovery and promotion.
     pub incarnation: u64,
     /// Whether a promoted standby has taken the place of its cluster.
     pub is_superseded: bool,
     /// Whether it leads, or has heard from a leader in the last seconds.
     pub has_leader: bool,
+    /// Whether it has a vote.
+    pub is_voter: bool,
     /// Whether it has the data of its cluster, and its engine.
     pub has_data: bool,
     /// Its current term.
@@ -83,6 +85,8 @@ pub struct RegionMember {
     /// A standby has every write that was acknowledged longer ago than this, in milliseconds. `None`
     /// if that is not known.
     pub lag_ms: Option<u64>,
+    /// The same as a time in milliseconds since 1970, which stays true however late it is read.
+    pub complete_until_ms: Option<u64>,
 }
 
 impl StandbyReport {
@@ -105,8 +109,17 @@ impl StandbyReport {
 /// What nodes tell each other every second, if the cluster has standbys.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub enum StandbyNews {
-    /// From the leader: the id of each standby whose lag it knows, and that lag in milliseconds.
-    Lags(Vec<(u64, u64)>),
+    /// From the leader: the id of each standby whose lag it knows, and that lag.
+    Lags(Vec<(u64, Lag)>),
     /// From a standby: the other standbys to which it can pass entries on.
     Reaches(Vec<u64>),
+}
+
+/// How far a standby was behind when the leader measured that.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Lag {
+    /// The standby has every write that was acknowledged until this time, in milliseconds since 1970.
+    pub complete_until_ms: u64,
+    /// How long ago that was, in milliseconds.
+    pub lag_ms: u64,
 }

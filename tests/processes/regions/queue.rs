@@ -65,6 +65,11 @@ impl Queue {
         assert!(due.iter().all(|(job, _)| record.delivered.contains_key(job)), "a job is lost");
     }
 
+    /// When the first push was acknowledged, in milliseconds since 1970.
+    pub(super) fn first_acknowledged_ms(&self) -> u64 {
+        *lock(&self.record).acknowledged.values().next().expect("a job was pushed")
+    }
+
     pub(super) fn longest_pause_since(&self, first: u64) -> Duration {
         let times = Vec::from_iter(lock(&self.record).acknowledged.range(first.saturating_sub(1)..).map(|it| *it.1));
         Duration::from_millis(times.array_windows().map(|[before, after]| after - before).max().unwrap_or(0))

@@ -127,18 +127,27 @@ impl Health {
 pub(crate) fn exit_status(status: &ClusterStatus, details: &Details) -> Result<(), CliError> {
     let missing: Vec<&str> =
         status.members.iter().filter(|member| member.status.is_none()).map(|member| member.name.as_str()).collect();
+    let standbys = details.standby.iter().flat_map(StandbyReport::standbys);
+    let standbys: Vec<&str> = standbys.map(|member| member.name.as_str()).collect();
     let (found, repeated) = (problems(status, &details.repairs), details.repairs.repeated(status));
     let unhealthy =
         |what: Vec<String>| CliError::new(Code::Unhealthy, [what, details.alarms(status)].concat().join("; "));
     let error = match details.health(status) {
         Health::Healthy => return Ok(()),
-        Health::NoLeader => return Err(CliError::new(Code::Unhealthy, "there is no leader")),
+        Health::NoLeader => {
+            let help = "if the voters are lost: outboard standby promote --dry-run";
+            return Err(CliError::new(Code::Unhealthy, "there is no leader").help_if(!standbys.is_empty(), help));
+        }
         Health::Diverged => {
             let mut what = if found.is_empty() { vec![cluster::comparison(status)] } else { found };
             what.extend(repeated.iter().map(|repeated| repeated.warning()).chain(mixed_versions(status)));
             CliError::new(Code::Diverged, format!("the replicas have diverged: {}", what.join("; ")))
         }
         Health::Degraded if missing.is_empty() => unhealthy(found),
+        Health::Degraded if missing.iter().all(|name| standbys.contains(name)) => {
+            unhealthy(vec![format!("no response from {}", missing.join(", "))])
+                .help("start the standby; if a promotion has left it behind: outboard standby rejoin")
+        }
         Health::Degraded => unhealthy(vec![format!("no response from {}", missing.join(", "))])
             .help(format!("start the node; if it is lost for good: outboard member replace {}", missing[0])),
     };

@@ -11,9 +11,11 @@ mod rejoin;
 mod survey;
 
 use crate::error::{CliError, Code};
+use crate::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::session;
+use crate::units;
 use clap::Subcommand;
 use outboard_client::ClientError;
 use outboard_wire::access::{MemberChange, MemberInfo, MemberState};
@@ -54,6 +56,13 @@ async fn switch(global: &Global, dry_run: bool, out: &mut Output) -> Result<(), 
     let old: Vec<&str> = voters.map(|member| member.name.as_str()).collect();
     let document = json!({ "$type": "standby_switched", "voters": new, "standbys": old });
     let roles = format!("voters: {}; standbys: {}", names(new.iter().copied()), names(old.iter().copied()));
+
+    if new.len() < old.len().min(3) {
+        hint::warn(&[format!(
+            "with {}, the cluster survives the loss of no voter",
+            units::plural(new.len() as u64, "voter")
+        )]);
+    }
 
     // The request names a standby, so that no repetition of it switches back.
     match client.change_members(MemberChange::Switch { to }, false, dry_run).await {

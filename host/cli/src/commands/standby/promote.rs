@@ -3,7 +3,7 @@
 //! The standby with the most advanced log gets its order first. The others continue their own logs
 //! if these end at the same entry, and otherwise get a snapshot.
 
-use super::survey::{POLL_INTERVAL, Respondent, names, no_standby, survey};
+use super::survey::{POLL_INTERVAL, Respondent, names, no_standby, promoted_cluster_is_silent, survey};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::confirm;
@@ -15,7 +15,7 @@ use clap::Args;
 use outboard_client::{Client, Context};
 use outboard_node::formation;
 use outboard_wire::standby::{HistoryOrder, Promotion, Rejoining, StandbyReport};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 
 /// Flags of `standby promote`.
@@ -36,8 +36,10 @@ pub(super) async fn run(global: &Global, args: &PromoteArgs, out: &mut Output) -
     let result = format!("voters: {}", voters.join(", "));
 
     let source = &standbys[0].report;
-    let lag_ms = source.members.iter().find(|member| member.node == source.node).and_then(|member| member.lag_ms);
-    let (warnings, document) = (warnings(source, &voters, lag_ms), document(&voters, lag_ms));
+    let own = source.members.iter().find(|member| member.node == source.node);
+    let complete_until_ms = own.and_then(|member| member.complete_until_ms);
+    let warnings = warnings(source, &voters, complete_until_ms);
+    let document = json!({ "$type": "standby_promoted", "voters": voters, "complete_until_ms": complete_until_ms });
     if args.dry_run {
         return out.plan(warnings.into_iter().chain([format!("would promote the standby to {result}")]), document);
     }
@@ -65,16 +67,16 @@ async fn promotable(mut nodes: Vec<Respondent>) -> Result<Vec<Respondent>, CliEr
     let is_left_behind = |node: &Respondent| Some(node.report.incarnation) != newest || node.report.is_superseded;
     let has_nodes_left_behind = nodes.iter().any(is_left_behind);
     let has_standby = nodes.iter().any(|node| node.report.standbys().next().is_some());
-    nodes.retain(|node| !is_left_behind(node) && node.report.is_standby(node.report.node) && node.report.has_data);
+    nodes.retain(|node| !is_left_behind(node));
+    if nodes.is_empty() {
+        return Err(promoted_cluster_is_silent());
+    }
 
-    // A leader that was lost a moment ago has not been missed yet.
-    for node in nodes.iter_mut().filter(|node| node.report.has_leader) {
-        node.refresh().await?;
+    let is_promotable = |node: &Respondent| node.report.is_standby(node.report.node) && node.report.has_data;
+    if nodes.iter().any(is_promotable) {
+        check_leaderless(&mut nodes).await?;
     }
-    if let Some(led) = nodes.iter().find(|node| node.report.has_leader) {
-        return Err(CliError::new(Code::Conflict, format!("{} still hears from a leader", led.name))
-            .help("to move the cluster without a loss: outboard standby switch"));
-    }
+    nodes.retain(is_promotable);
 
     nodes.sort_by_key(|node| std::cmp::Reverse((node.report.last.term, node.report.last.index)));
     match nodes.first() {
@@ -87,12 +89,30 @@ async fn promotable(mut nodes: Vec<Respondent>) -> Result<Vec<Respondent>, CliEr
     }
 }
 
-fn warnings(source: &StandbyReport, voters: &[String], lag_ms: Option<u64>) -> Vec<String> {
-    let loss = lag_ms.map_or_else(
+/// Fails if the cluster still has a leader, because a promotion would then make a second cluster.
+async fn check_leaderless(nodes: &mut [Respondent]) -> Result<(), CliError> {
+    for node in nodes.iter_mut().filter(|node| node.report.has_leader) {
+        // A leader that was lost a moment ago has not been missed yet.
+        node.refresh().await?;
+
+        // A learner keeps the name of a leader that has stepped down.
+        let is_learner = !node.report.is_standby(node.report.node) && !node.report.is_voter;
+        if node.report.has_leader && !is_learner {
+            return Err(CliError::new(Code::Conflict, format!("{} still has a leader", node.name)).help(
+                "to move the cluster without a loss: outboard standby switch; if the regions cannot reach each \
+                 other, stop the voters first",
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn warnings(source: &StandbyReport, voters: &[String], complete_until_ms: Option<u64>) -> Vec<String> {
+    let loss = complete_until_ms.map_or_else(
         || format!("writes that were acknowledged after entry {} may be lost", source.last.index),
-        |lag_ms| {
-            let since = units::time_of_day(units::now_ms().saturating_sub(lag_ms));
-            let ago = units::short(Duration::from_millis(lag_ms));
+        |until_ms| {
+            let since = units::time_of_day(until_ms);
+            let ago = units::short(Duration::from_millis(units::now_ms().saturating_sub(until_ms)));
             format!("writes that were acknowledged after {since}, {ago} ago, may be lost")
         },
     );
@@ -104,15 +124,15 @@ fn warnings(source: &StandbyReport, voters: &[String], lag_ms: Option<u64>) -> V
     [loss].into_iter().chain(left_out).collect()
 }
 
-fn document(voters: &[String], lag_ms: Option<u64>) -> Value {
-    let complete_until_ms = lag_ms.map(|lag_ms| units::now_ms().saturating_sub(lag_ms));
-    json!({ "$type": "standby_promoted", "voters": voters, "complete_until_ms": complete_until_ms })
-}
-
 /// Returns the new incarnation.
 async fn give_orders(standbys: &[Respondent]) -> Result<u64, CliError> {
     let source = &standbys[0];
-    let (incarnation, last) = (source.report.incarnation + 1, source.report.last);
+    let last = source.report.last;
+
+    // Standbys that are promoted without each other get different incarnations, so that one of them gives way.
+    let earlier = source.report.standbys().take_while(|it| standbys.iter().all(|voter| voter.report.node != it.node));
+    let incarnation = source.report.incarnation + 1 + earlier.count() as u64;
+
     let term = standbys.iter().map(|standby| standby.report.term).fold(0, u64::max) + 1;
     let first = formation::first_entry(last, term);
     let voters = standbys.iter().map(|standby| standby.report.node).collect();

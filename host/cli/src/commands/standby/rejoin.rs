@@ -1,15 +1,17 @@
 //! `standby rejoin`: the members that a promotion has left behind give up their history, and get the
 //! data of the promoted cluster.
 
-use super::survey::{Respondent, names, survey};
+use super::survey::{Respondent, names, promoted_cluster_is_silent, survey};
 use crate::error::{CliError, Code};
+use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::session;
 use clap::Args;
-use outboard_wire::standby::{HistoryOrder, Rejoining};
+use outboard_wire::standby::{HistoryOrder, RegionMember, Rejoining};
 use serde_json::json;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// Flags of `standby rejoin`.
 #[derive(Args, Debug)]
@@ -27,26 +29,33 @@ pub(super) async fn run(global: &Global, args: &RejoinArgs, out: &mut Output) ->
     let rank = |node: &&Respondent| (node.report.incarnation, node.report.has_data, node.report.has_leader);
     let current = &nodes.iter().max_by_key(rank).expect("a survey is never empty").report;
     if current.is_superseded {
-        return Err(CliError::new(Code::Unavailable, "no node of the promoted cluster answers")
-            .help("name one with --endpoint HOST:PORT"));
+        return Err(promoted_cluster_is_silent());
     }
 
-    let is_member = |node: &&Respondent| current.members.iter().any(|member| member.node == node.report.node);
-    let mut old: Vec<&Respondent> = nodes.iter().filter(|it| it.report.incarnation < current.incarnation).collect();
-    old.retain(is_member);
-    old.sort_by_key(|node| Reverse((node.report.has_data, node.report.last.term, node.report.last.index)));
+    let outdated = nodes.iter().filter(|node| node.report.incarnation < current.incarnation);
+    let (mut old, strangers): (Vec<_>, Vec<_>) =
+        outdated.partition(|node| current.members.iter().any(|it| node.is(it)));
+    for Respondent { name, address, .. } in strangers {
+        hint!("{name} at {address} is not a member of the promoted cluster, and keeps its data; stop that node");
+    }
 
-    let has_answered = |id: u64| nodes.iter().any(|node| node.report.node == id);
-    let silent = names(current.members.iter().filter(|it| !has_answered(it.node)).map(|it| it.name.as_str()));
+    // The most advanced log of an incarnation has every write that the others have acknowledged.
+    old.sort_by_key(|node| Reverse((node.report.has_data, node.report.last.term, node.report.last.index)));
+    let mut incarnations = BTreeSet::new();
+    let (savers, others): (Vec<&Respondent>, Vec<&Respondent>) = old
+        .iter()
+        .partition(|node| node.report.has_data && !args.no_backup && incarnations.insert(node.report.incarnation));
+
+    let has_answered = |member: &&RegionMember| nodes.iter().any(|node| node.is(member));
+    let silent = names(current.members.iter().filter(|it| !has_answered(it)).map(|it| it.name.as_str()));
     let wait = format!("{silent} did not answer; run this again when they do, or: outboard member remove NODE");
     let wait = (!silent.is_empty()).then_some(wait);
 
-    // The most advanced log has every write that the others have acknowledged.
-    let saver = old.first().filter(|node| node.report.has_data && !args.no_backup);
-    let all: Vec<&str> = old.iter().map(|node| node.name.as_str()).collect();
-    let document = json!({ "$type": "standby_rejoined", "nodes": all, "backup_on": saver.map(|node| &node.name) });
-    let backup =
-        saver.map(|node| format!("the old data as outdated-INDEX.backup in the data directory of {}", node.name));
+    let mut all: Vec<&str> = old.iter().map(|node| node.name.as_str()).collect();
+    all.sort_unstable();
+    let saved_on: Vec<&str> = savers.iter().map(|node| node.name.as_str()).collect();
+    let document = json!({ "$type": "standby_rejoined", "nodes": all, "backups_on": saved_on });
+    let backups = saved_on.iter().map(|name| format!("the old data as outdated-INDEX.backup on {name}"));
     if old.is_empty() {
         return match wait {
             Some(wait) => Err(CliError::new(Code::Unavailable, "no node of an old region answers").help(wait)),
@@ -54,19 +63,20 @@ pub(super) async fn run(global: &Global, args: &RejoinArgs, out: &mut Output) ->
         };
     }
     if args.dry_run {
-        let lines = backup.map(|backup| format!("would save {backup}"));
-        return out.plan(lines.into_iter().chain([format!("would rejoin {}", all.join(", "))]), document);
+        let lines = backups.map(|backup| format!("would save {backup}"));
+        return out.plan(lines.chain([format!("would rejoin {}", all.join(", "))]), document);
     }
 
-    // No node gives up its data before the backup is complete.
-    for node in &old {
-        let saves_data = saver.is_some_and(|saver| saver.report.node == node.report.node);
+    // No node gives up its data before the backups are complete.
+    for (nodes, saves_data) in [(savers, true), (others, false)] {
         let rejoining = Rejoining { incarnation: current.incarnation, saves_data, may_vote: !current.has_leader };
-        rejoin(global, node, rejoining).await?;
+        for node in nodes {
+            rejoin(global, node, rejoining).await?;
+        }
     }
 
-    let saved = backup.map(|backup| format!("saved {backup}"));
-    let hints = Vec::from_iter(saved.into_iter().chain(["to see their progress: outboard status".to_owned()]));
+    let saved = backups.map(|backup| format!("saved {backup}"));
+    let hints = Vec::from_iter(saved.chain(["to see their progress: outboard status".to_owned()]));
     out.conclude(format!("rejoined {}", all.join(", ")), document, &hints)?;
     wait.map_or(Ok(()), |wait| Err(CliError::new(Code::Unavailable, "not all members have rejoined").help(wait)))
 }

@@ -4,7 +4,7 @@ use crate::error::{CliError, Code};
 use crate::input::global::Global;
 use crate::remote::session;
 use outboard_client::{Client, ClientError, Context, Options};
-use outboard_wire::standby::{HistoryOrder, StandbyReport};
+use outboard_wire::standby::{HistoryOrder, RegionMember, StandbyReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -23,6 +23,13 @@ pub(super) struct Respondent {
 }
 
 impl Respondent {
+    /// Whether the node is this member of a later incarnation, which may have given its id to another one.
+    pub(super) fn is(&self, member: &RegionMember) -> bool {
+        let listed = self.report.members.iter().find(|own| own.node == self.report.node);
+        let has_address = self.address == member.address || listed.is_some_and(|own| own.address == member.address);
+        self.report.node == member.node && has_address
+    }
+
     /// Asks the node again.
     pub(super) async fn refresh(&mut self) -> Result<(), ClientError> {
         self.report = self.client.standby_report().await?;
@@ -61,7 +68,8 @@ pub(super) async fn survey(global: &Global, context: &Context) -> Result<Vec<Res
         match answer.expect("a request does not panic") {
             Ok(respondent) => {
                 respondent.report.members.iter().for_each(|member| ask(&mut answers, &member.address));
-                respondents.entry(respondent.report.node).or_insert(respondent);
+                // Two incarnations may have given one id to different nodes.
+                respondents.entry((respondent.report.node, respondent.report.incarnation)).or_insert(respondent);
             }
             Err(error) => failure = Some(error),
         }
@@ -83,6 +91,14 @@ async fn ask_one(context: Context, options: Options) -> Result<Respondent, Clien
     let listed = report.members.iter().find(|member| member.node == report.node);
     let name = listed.map_or_else(|| format!("#{}", report.node), |member| member.name.clone());
     Ok(Respondent { name, address: context.endpoints[0].clone(), report, client })
+}
+
+/// The error for nodes that know of a promotion, while no node of the promoted cluster answers.
+pub(super) fn promoted_cluster_is_silent() -> CliError {
+    CliError::new(Code::Unavailable, "a standby has been promoted, but no node of its cluster answers").help(
+        "name one with --endpoint HOST:PORT; if that cluster is lost for good, with all its writes: stop the old \
+         nodes, delete the file superseded in their data directories, and start them",
+    )
 }
 
 pub(super) fn no_standby() -> CliError {

@@ -7,12 +7,13 @@
 use super::lineage::Lineage;
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
+use crate::event::Now;
 use crate::relay::{RelayReceiver, RelayRoute};
 use outboard_raft::{Index, NodeId, Position};
 use outboard_wire::audit::Actor;
 use outboard_wire::client::Response;
 use outboard_wire::peer::PeerMessage;
-use outboard_wire::standby::{HistoryOrder, RegionMember, StandbyNews, StandbyReport};
+use outboard_wire::standby::{HistoryOrder, Lag, RegionMember, StandbyNews, StandbyReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -43,20 +44,6 @@ struct Mark {
     at_us: u64,
 }
 
-/// The lag of a standby at some time.
-#[derive(Copy, Clone)]
-struct Lag {
-    lag_us: u64,
-    at_us: u64,
-}
-
-impl Lag {
-    /// The lag now, if the standby has got nothing since.
-    fn grown_us(self, now_us: u64) -> u64 {
-        self.lag_us.saturating_add(now_us - self.at_us)
-    }
-}
-
 /// The other standbys to which a standby was connected at some time.
 struct Reach {
     peers: BTreeSet<NodeId>,
@@ -79,15 +66,15 @@ impl Standbys {
             return self.marks.clear();
         }
 
-        let now_us = node.now.mono_us;
+        let Now { mono_us: now_us, wall_ms } = node.now;
         self.add_mark(Mark { commit: node.raft.commit(), at_us: now_us });
         self.told_us = Some(now_us);
         for peer in node.raft.progress().into_iter().filter(|peer| directory.is_standby(peer.id)) {
             let reached = self.marks.iter().rfind(|mark| mark.commit <= peer.matched);
-            let measured_us = reached.map(|mark| now_us - mark.at_us);
-            let known_us = self.lags.remove(&peer.id).map(|lag| lag.grown_us(now_us));
-            if let Some(lag_us) = measured_us.or(known_us).filter(|_| !peer.suspended) {
-                self.lags.insert(peer.id, Lag { lag_us, at_us: now_us });
+            let measured_ms = reached.map(|mark| (now_us - mark.at_us).div_ceil(1_000));
+            let known_ms = self.lags.remove(&peer.id).map(|lag| wall_ms.saturating_sub(lag.complete_until_ms));
+            if let Some(lag_ms) = measured_ms.or(known_ms).filter(|_| !peer.suspended) {
+                self.lags.insert(peer.id, Lag { complete_until_ms: wall_ms.saturating_sub(lag_ms), lag_ms });
             }
         }
     }
@@ -105,7 +92,7 @@ impl Standbys {
     pub(crate) fn send_news(&self, node: &NodeState, out: &mut Vec<Action>) {
         let directory = &node.control.directory;
         let news = if !self.marks.is_empty() {
-            StandbyNews::Lags(self.lags.iter().map(|(id, lag)| (id.0, lag.lag_us.div_ceil(1_000))).collect())
+            StandbyNews::Lags(self.lags.iter().map(|(id, lag)| (id.0, *lag)).collect())
         } else if directory.is_standby(node.raft.id()) {
             let reached = directory.standbys().filter(|id| node.connected_peers.contains(id));
             StandbyNews::Reaches(reached.map(|id| id.0).collect())
@@ -121,8 +108,7 @@ impl Standbys {
         let at_us = node.now.mono_us;
         match news {
             StandbyNews::Lags(lags) if node.raft.leader() == Some(from) => {
-                let lag = |(id, lag_ms): (u64, u64)| (NodeId(id), Lag { lag_us: lag_ms.saturating_mul(1_000), at_us });
-                self.lags = lags.into_iter().map(lag).collect();
+                self.lags = lags.into_iter().map(|(id, lag)| (NodeId(id), lag)).collect();
                 self.told_us = Some(at_us);
             }
             StandbyNews::Lags(_) => {}
@@ -154,14 +140,16 @@ impl Standbys {
         if is_standby && self.told_us.is_some() { is_told } else { node.reaches_leader() }
     }
 
-    fn lag_ms(&self, node: &NodeState, standby: NodeId) -> Option<u64> {
-        let (now_us, has_leader) = (node.now.mono_us, self.has_leader(node));
-        let told = self.lags.get(&standby).map(|lag| if has_leader { lag.lag_us } else { lag.grown_us(now_us) });
+    fn lag_of(&self, node: &NodeState, standby: NodeId) -> Option<Lag> {
+        let told = self.lags.get(&standby).copied();
+        if self.has_leader(node) || !node.control.directory.is_standby(standby) {
+            return told;
+        }
 
         // A standby that has restarted without a leader knows only the time of its last entry.
-        let is_alone = standby == node.raft.id() && !has_leader && self.applied_ms > 0;
-        let own = is_alone.then(|| node.now.wall_ms.saturating_sub(self.applied_ms));
-        told.map(|lag_us| lag_us.div_ceil(1_000)).or(own)
+        let own_ms = Some(self.applied_ms).filter(|applied_ms| standby == node.raft.id() && *applied_ms > 0);
+        let complete_until_ms = told.map(|lag| lag.complete_until_ms).or(own_ms)?;
+        Some(Lag { complete_until_ms, lag_ms: node.now.wall_ms.saturating_sub(complete_until_ms) })
     }
 
     pub(crate) fn report(&self, node: &NodeState, lineage: &Lineage) -> StandbyReport {
@@ -171,7 +159,8 @@ impl Standbys {
             name: listed.name.clone(),
             address: listed.address.clone(),
             is_standby: directory.is_standby(id),
-            lag_ms: self.lag_ms(node, id),
+            lag_ms: self.lag_of(node, id).map(|lag| lag.lag_ms),
+            complete_until_ms: self.lag_of(node, id).map(|lag| lag.complete_until_ms),
         });
 
         StandbyReport {
@@ -179,6 +168,7 @@ impl Standbys {
             incarnation: lineage.incarnation(),
             is_superseded: lineage.is_superseded(),
             has_leader: self.has_leader(node),
+            is_voter: node.raft.membership().is_voter(node.raft.id()),
             has_data: has_data(node),
             term: node.raft.term().0,
             last: node.raft.last().into(),
@@ -204,7 +194,7 @@ impl Standbys {
                 let last = Position::from(it.last);
                 let is_same_log = node.raft.last() == last && node.raft.durable() == last.index;
                 let is_later = it.first.index > last.index.0 && it.first.term > node.raft.term().0;
-                let fits = is_same_log && is_later && it.incarnation == lineage.incarnation() + 1;
+                let fits = is_same_log && is_later && it.incarnation > lineage.incarnation();
                 (!fits || !it.voters.contains(&node.raft.id().0)).then_some("has changed since the plan was made")
             }
             HistoryOrder::Rejoin(it) => (it.incarnation <= lineage.incarnation()).then_some("has rejoined already"),
