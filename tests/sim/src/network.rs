@@ -272,6 +272,7 @@ impl Simulation<'_> {
             return Ok(());
         }
         let mut reachable = self.nodes[peer].live.is_some() && !self.links.is_broken(node, peer);
+        reachable &= !self.is_uncalled(node) && !self.is_uncalled(peer);
         reachable &= !self.plan.churns() || self.dials(node, peer);
         let rejected = reachable && self.plan.churns() && self.rejects(peer, node);
         reachable &= !rejected;

@@ -30,11 +30,17 @@ const WATCH_US: u64 = 40 * MILLI;
 /// and reports are each repeated once a second.
 const NOTICE_US: u64 = 2_500 * MILLI;
 
+/// The longest time from the start of a stray to its first connection, in microseconds. With the delays
+/// of the network, that is the second in which every member calls.
+const FIRST_CALL_US_MAX: u64 = 800 * MILLI;
+
 /// What the simulator has seen of a stray.
 #[derive(Default)]
 pub(crate) struct Stray {
     /// Time at which its process started, in microseconds.
     started_us: u64,
+    /// Time of the first call that this process gets, in microseconds.
+    called_us: u64,
     /// The nodes with the later members that it can reach.
     reachable: BTreeMap<usize, Contact>,
     has_led: bool,
@@ -69,7 +75,21 @@ impl Simulation<'_> {
         let stray = returned.stray.get_or_insert_default();
         stray.started_us = self.now;
         stray.reachable.clear();
-        self.on_watch_stray(number, node.epoch)
+
+        let epoch = node.epoch;
+        let called_us = self.now + self.streams.times.below(FIRST_CALL_US_MAX);
+        stray.called_us = called_us;
+        for peer in (0..self.nodes.len()).filter(|peer| *peer != number) {
+            self.plan_at(called_us, Step::LinkCheck { node: peer, peer: number });
+            self.plan_at(called_us, Step::LinkCheck { node: number, peer });
+        }
+        self.on_watch_stray(number, epoch)
+    }
+
+    /// Returns whether a node is a stray that nobody has called yet.
+    pub(crate) fn is_uncalled(&self, number: usize) -> bool {
+        let returned = self.old_copies.returned.as_ref().filter(|it| it.node == number);
+        returned.and_then(|it| it.stray.as_ref()).is_some_and(|stray| self.now < stray.called_us)
     }
 
     pub(crate) fn on_watch_stray(&mut self, number: usize, epoch: u64) -> Checked {

@@ -406,7 +406,10 @@ impl Core {
             _ if duties.standbys.order.is_some() || !duties.lineage.admits(node, from, &message) => {}
             PeerMessage::Raft(_) if duties.limits.may_be_too_small_to_join(node, from) => {}
             PeerMessage::Raft(envelope) if !duties.health.may_receive(&envelope, node.raft.persist_waited_ticks()) => {}
-            PeerMessage::Raft(envelope) => on_envelope(node, envelope, out),
+            PeerMessage::Raft(envelope) => {
+                duties.lineage.note_ignored_loss(node, &envelope);
+                on_envelope(node, envelope, out);
+            }
             PeerMessage::Forward { ticket, owner, client, order, actor, request } => {
                 let own_address = node.own_address.clone();
                 let follows_log = duties.health.follows_log(from);

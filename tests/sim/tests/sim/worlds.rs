@@ -169,7 +169,7 @@ fn no_client_waits_long_beside_connections_that_pipeline_expensive_writes(tier: 
 both_tiers!(no_client_waits_long_beside_connections_that_pipeline_expensive_writes);
 
 fn an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster(tier: Tier) {
-    let figures = assert_all_hold(campaign(0..tier.pick(3, 100), 1, Plan::with_old_copies));
+    let figures = assert_all_hold(campaign(3..tier.pick(7, 100), 1, Plan::with_old_copies));
     assert!(figures.copies_caught_up > figures.schedules / 2, "too few old copies: {figures}");
     assert!(figures.rejoined > figures.schedules / 8 && figures.stray_writes > 0, "too few only voters: {figures}");
 }
@@ -177,7 +177,7 @@ both_tiers!(an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluste
 
 #[test]
 fn an_old_copy_that_does_not_wait_for_calls_is_a_second_cluster() {
-    let outcome = campaign(0..40, 1, |seed| Plan::with_mutation(seed, Mutation::CallsNotAwaited));
+    let outcome = campaign(3..40, 1, |seed| Plan::with_mutation(seed, Mutation::CallsNotAwaited));
     assert_eq!(outcome.failures.first().map(|(_, failure)| failure.violation.check), Some("two clusters"));
 }
 

@@ -13,11 +13,14 @@
 //! Of two forked histories, the one with more changes of the members prevails. A node of the other
 //! one starts again without its data if it was the only voter, and stops otherwise. If the number
 //! is the same, nobody leads while the two are connected, and an operator decides.
+//!
+//! A copy also forgets the numbers of its node's data losses. A leader that knows a higher one ignores
+//! the next loss for the rest of its term, so it ends that term.
 
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
 use crate::settings::{CoreSettings, ticks};
-use outboard_raft::{Message, NodeId, Position};
+use outboard_raft::{Envelope, Message, NodeId, Position};
 use outboard_wire::level::Feature;
 use outboard_wire::lineage::{Comparison, LineageReport};
 use outboard_wire::peer::PeerMessage;
@@ -32,6 +35,12 @@ pub(crate) const SUPERSEDED: &str =
 /// microseconds. The first reports on a connection may still be about this node's previous process.
 const FORK_CONFIRMATION_US: u64 = 500_000;
 
+/// For how long a leader may ignore a peer that has lost data, in microseconds. Late messages from
+/// before a readmission end much sooner.
+const IGNORED_LOSS_US: u64 = 3_000_000;
+/// A longer pause between two reports of a loss ends their series, in microseconds.
+const LOSS_REPORT_PAUSE_US: u64 = 1_000_000;
+
 /// What this node knows about the histories of its peers.
 pub(crate) struct Lineage {
     incarnation: u64,
@@ -40,6 +49,8 @@ pub(crate) struct Lineage {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of changes of the members that this node has last announced to all peers.
     announced_changes: u64,
+    /// The arrival of the first and of the last report of a loss that this leader ignores, by peer.
+    ignored_losses_us: BTreeMap<NodeId, (u64, u64)>,
     /// Whether a member says that this node was removed.
     pub(crate) is_disowned: bool,
     is_superseded: bool,
@@ -86,6 +97,7 @@ impl Lineage {
             wait_ticks: ticks(settings.call_wait),
             peers: BTreeMap::new(),
             announced_changes: 0,
+            ignored_losses_us: BTreeMap::new(),
             is_disowned: false,
             is_superseded: settings.is_superseded,
             ahead: None,
@@ -99,7 +111,26 @@ impl Lineage {
 
     /// Whether this node must neither lead nor stand for election.
     pub(crate) fn abstains(&self) -> bool {
-        self.wait_ticks > 0 || self.ahead.is_some() || self.is_disowned || self.is_superseded
+        let ignores_loss = self.ignored_losses_us.values().any(|(first, last)| last - first >= IGNORED_LOSS_US);
+        self.wait_ticks > 0 || self.ahead.is_some() || self.is_disowned || self.is_superseded || ignores_loss
+    }
+
+    /// Notes if a peer says that it has lost data, while this leader takes it for whole.
+    #[inline]
+    pub(crate) fn note_ignored_loss(&mut self, node: &NodeState, envelope: &Envelope) {
+        if !matches!(envelope.message, Message::Suspended { .. }) {
+            return;
+        }
+
+        let (from, now_us) = (envelope.from, node.now.mono_us);
+        let series = self.ignored_losses_us.remove(&from).filter(|(_, last)| now_us - last <= LOSS_REPORT_PAUSE_US);
+        if node.raft.progress().iter().any(|peer| peer.id == from && !peer.suspended) {
+            let first_us = series.map_or(now_us, |(first, _)| first);
+            self.ignored_losses_us.insert(from, (first_us, now_us));
+            if now_us - first_us >= IGNORED_LOSS_US {
+                tracing::warn!(peer = %node.name_of(from), "stepping down: only a new term can readmit this peer");
+            }
+        }
     }
 
     /// Whether a promoted standby has taken the place of this node's cluster.
@@ -130,6 +161,9 @@ impl Lineage {
             let is_starting_over = self.ahead.is_some() && node.is_only_voter();
             let is_trusted = |peer: &Peer| peer.is_trusted_with(&envelope.message);
             !is_starting_over && peer.map_or_else(|| !node.control.has(Feature::Lineage), is_trusted)
+        } else if matches!(message, PeerMessage::StateHashes(_) | PeerMessage::StateReport(_)) {
+            // The hashes of an old copy must not make this node discard its tables.
+            !peer.is_some_and(|peer| peer.has_forked() || peer.may_be_old_copy)
         } else {
             matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !peer.is_some_and(Peer::has_forked)
         }
@@ -208,6 +242,9 @@ impl Lineage {
     /// Decides whether a peer knows better. Returns why this node ends, if it has to give way.
     #[must_use]
     pub(crate) fn judge(&mut self, node: &NodeState) -> Option<StopReason> {
+        if !node.is_leader() {
+            self.ignored_losses_us.clear();
+        }
         self.peers.retain(|id, _| !node.control.directory.is_removed(*id));
 
         let changes = node.control.directory.changes();

@@ -195,6 +195,14 @@ impl StateCheck {
             out.push(Action::SendPeer { to, message: self.state_report(node, hashes) });
         }
         self.content.hashes.compare_all();
+
+        // A node that replays the log may know only the first voter, which may be an old copy by now.
+        // If it is still the only voter, it leads.
+        let voters = &node.raft.membership().voters;
+        if voters.len() == 1 && voters.first() != node.raft.leader().as_ref() {
+            return None;
+        }
+
         // Earlier slices had other records, so they do not tell since when the content differs.
         let of_content = |found| Difference { equal_at: 0, ..found };
         let assess = |hashes: &StateHashes| hashes.assess(node.raft.id(), node.raft.membership());

@@ -4,7 +4,7 @@
 use crate::stepped::harness::{command, ok};
 use outboard_node::stepped::{CALL_WAIT, Now, Settings, SteppedNode, Waiting};
 use outboard_node::{Halt, HaltKind};
-use outboard_raft::{NodeId, RoleKind};
+use outboard_raft::{Config, NodeId, RoleKind};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_sim::store::SimStore;
 use outboard_store::Store;
@@ -47,6 +47,12 @@ pub(crate) struct GrowingCluster {
     ticks: u64,
     /// Nodes that reach each other, but none of the others.
     pub(crate) cut_off: BTreeSet<u64>,
+    /// A node that reaches both sides.
+    pub(crate) bridge: Option<u64>,
+    /// Selects the messages that the network loses.
+    pub(crate) loses: fn(&PeerMessage) -> bool,
+    /// How far the wall clock of a node is ahead when it gives up its data, in milliseconds.
+    pub(crate) wall_ahead_ms: u64,
     /// Nodes that have connections to the others, but whose frames from the others are lost.
     pub(crate) deaf: BTreeSet<u64>,
     /// Logs are compacted when they exceed this size, in bytes.
@@ -74,6 +80,9 @@ impl GrowingCluster {
             connections: BTreeSet::new(),
             ticks: 0,
             cut_off: BTreeSet::new(),
+            bridge: None,
+            loses: |_| false,
+            wall_ahead_ms: 0,
             deaf: BTreeSet::new(),
             log_keep_bytes,
             have_led: BTreeSet::new(),
@@ -100,6 +109,8 @@ impl GrowingCluster {
             diverged: lacks_tables,
             call_wait: if begun { CALL_WAIT } else { Duration::ZERO },
             log_keep_bytes: self.log_keep_bytes,
+            // A new node gets the log in many parts, as it does with a long one.
+            limits: |config| Config { append_bytes_max: 200, ..config },
             ..Settings::new(id, 1, &ENGINE.0, &ENGINE.1)
         }
     }
@@ -210,7 +221,10 @@ impl GrowingCluster {
         let now = self.now();
         let called = || self.running.keys().copied().filter(|id| self.called_from[id] <= self.ticks);
         let pairs = called().flat_map(|one| called().map(move |other| (one, other)));
-        let is_open = |(one, other): &(u64, u64)| self.cut_off.contains(one) == self.cut_off.contains(other);
+        let is_open = |(one, other): &(u64, u64)| {
+            self.cut_off.contains(one) == self.cut_off.contains(other)
+                || [Some(*one), Some(*other)].contains(&self.bridge)
+        };
         let connections: BTreeSet<(u64, u64)> = pairs.filter(|(one, other)| one != other).filter(is_open).collect();
 
         for pair @ (id, peer) in self.connections.symmetric_difference(&connections) {
@@ -237,6 +251,7 @@ impl GrowingCluster {
         if node.raft().role() == RoleKind::Leader {
             self.have_led.insert(id);
         }
+        assert_eq!(output.diverged, None, "n{id} discards its tables");
         if let Some(order) = output.rejoins {
             self.rejoin(id, order);
             return true;
@@ -256,7 +271,8 @@ impl GrowingCluster {
 
         let frames = node.take_frames();
         for frame in &frames {
-            if let Some(peer) = self.receiver(id, frame.to.0) {
+            let is_lost = PeerMessage::decode(&frame.bytes, NodeId(id), frame.to).is_ok_and(|it| (self.loses)(&it));
+            if let Some(peer) = self.receiver(id, frame.to.0).filter(|_| !is_lost) {
                 assert!(peer.on_frame(NodeId(id), &frame.bytes, now), "the frame is valid");
             }
         }
@@ -289,7 +305,8 @@ impl GrowingCluster {
     fn rejoin(&mut self, id: u64, order: Rejoining) {
         self.stop(id);
         let log = Box::new(self.disks[&id].log.clone());
-        SteppedNode::give_up_log(&self.settings(id), log, &order, self.now()).expect("sound disks");
+        let now = Now { wall_ms: self.now().wall_ms + self.wall_ahead_ms, ..self.now() };
+        SteppedNode::give_up_log(&self.settings(id), log, &order, now).expect("sound disks");
         self.disks.entry(id).and_modify(|disks| {
             disks.tables = Arc::new(SimStore::new(None));
             disks.lacks_tables = true;

@@ -3,7 +3,7 @@
 
 use crate::stepped::growing::{Disks, GrowingCluster, LONG_LOG_BYTES};
 use crate::stepped::harness::{ok, reply};
-use outboard_raft::{NodeId, RoleKind};
+use outboard_raft::{Envelope, Message, NodeId, Payload, RoleKind};
 use outboard_wire::access::{MemberChange, NodeRole};
 use outboard_wire::client::Response;
 use outboard_wire::lineage::{Comparison, LineageReport};
@@ -247,6 +247,53 @@ fn a_node_that_has_given_way_does_not_stop_for_a_late_report_about_its_old_histo
     let late = LineageReport { applied: last, last, member_changes: 7, voters, yours, is_superseded: false };
     cluster.deliver(2, 1, &PeerMessage::Lineage(late));
     assert_n1_rejoins(&mut cluster);
+}
+
+/// Until the new node has the first change of the members, the copy seems to be a majority of the voters.
+#[test]
+fn a_new_node_keeps_its_state_although_it_differs_from_that_of_a_copy() {
+    let mut cluster = GrowingCluster::new();
+    let copy = cluster.copy(1);
+    (0..30).for_each(|_| cluster.set(1, "early", "1"));
+    cluster.grow(2, NodeRole::Voter);
+    write_later(&mut cluster);
+    lead_alone(&mut cluster, copy, 5);
+    cluster.set(2, "meanwhile", "1");
+
+    let new = cluster.enrol(2, NodeRole::Learner);
+    cluster.pass_ticks(20);
+    cluster.loses = |message| {
+        let PeerMessage::Raft(Envelope { message: Message::Append { entries, .. }, .. }) = message else {
+            return false;
+        };
+        entries.iter().any(|entry| matches!(entry.payload, Payload::Membership(_)))
+    };
+    cluster.bridge = Some(new);
+    cluster.start(new);
+    cluster.pass_ticks(100);
+    assert!(cluster.node(new).running().0.index > cluster.node(1).raft().last().index);
+    assert_eq!(cluster.node(new).raft().membership().voters, BTreeSet::from([NodeId(1)]));
+    assert_eq!(cluster.node(new).status().diverged, None);
+
+    cluster.loses = |_| false;
+    cluster.cut_off.clear();
+    assert_n1_rejoins(&mut cluster);
+}
+
+/// A leader ignores a loss with a lower number than the last one, and the copy does not know that number.
+#[test]
+fn a_copy_rejoins_although_its_node_has_lost_its_data_before_with_a_clock_that_was_ahead() {
+    let mut cluster = GrowingCluster::new();
+    let copies = [cluster.copy(1), cluster.copy(1)];
+    cluster.grow(2, NodeRole::Voter);
+    write_later(&mut cluster);
+
+    for (copy, wall_ahead_ms) in copies.into_iter().zip([3_600_000, 0]) {
+        cluster.wall_ahead_ms = wall_ahead_ms;
+        cluster.rejoined.clear();
+        cluster.restore(1, copy);
+        assert_n1_rejoins(&mut cluster);
+    }
 }
 
 /// The copy votes for a node that lacks a write, while the only one that has it is down.
