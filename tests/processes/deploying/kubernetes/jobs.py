@@ -14,6 +14,7 @@ import uuid
 
 HOST, CA_FILE, PASSWORD = sys.argv[1:]
 TIMEOUT_SECONDS = 20
+BACKLOG_MAX = 20
 
 
 def say(line):
@@ -78,10 +79,13 @@ def produce():
     while not stopping.wait(0.05):
         job = uuid.uuid4().hex
         began = time.monotonic()
-        client.call("LPUSH", "waiting", job)
+        backlog = int(client.call("LPUSH", "waiting", job))
         if (seconds := time.monotonic() - began) > 0.1:
             say(f"slow: {seconds:.2f}")
         acknowledged.add(job)
+        # On a busy machine the consumer falls behind, and would need minutes to finish.
+        if backlog > BACKLOG_MAX:
+            stopping.wait(1)
 
 
 def consume():
