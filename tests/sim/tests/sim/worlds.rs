@@ -252,7 +252,7 @@ fn the_checks_find_every_mutation() {
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
         };
         // Few schedules show these two, and the first ones that do not would take minutes.
-        let rare = [(Mutation::VotesForgotten, 360), (Mutation::LossesAllowed, 302)];
+        let rare = [(Mutation::VotesForgotten, 407), (Mutation::LossesAllowed, 351)];
         let first = rare.into_iter().find(|(it, _)| *it == mutation).map_or(0, |(_, seed)| seed);
         let outcome = campaign(first..first + 500, 1, |seed| Plan::with_mutation(seed, mutation));
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
