@@ -46,9 +46,7 @@ pub struct LineageReport {
 pub enum Comparison {
     /// The peer has not reported on the current connection.
     Unheard,
-    /// This node's log has the last entry of the peer's log.
-    Contained,
-    /// Nothing contradicts, but the peer's log ends before or after what this node's log has.
+    /// Nothing shows that the two histories differ.
     Compatible,
     /// The two have committed different entries.
     Forked,
