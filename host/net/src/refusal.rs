@@ -194,7 +194,7 @@ impl fmt::Display for RejectReason {
         f.write_str(match self {
             RejectReason::Protocol => {
                 "the two sides have no protocol in common: they run different versions, or the cluster was recovered \
-                 or promoted without one of them"
+                 without one of them, or its standby was promoted"
             }
             RejectReason::Foreign => "the certificate belongs to another cluster, or its authority was replaced",
             RejectReason::NoCertificate => CloseCode::NoCertificate.text(),

@@ -22,6 +22,8 @@ pub(crate) struct Footprint {
     path: Option<PathBuf>,
     data_dir: PathBuf,
     record: Option<Record>,
+    /// Whether the record is the only protection, so that its lack is worth a warning.
+    pub(crate) is_relied_on: bool,
 }
 
 #[derive(Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -51,7 +53,7 @@ impl Footprint {
         let name = Digest::of(data_dir.as_os_str().as_bytes()).to_string();
         let path = state.map(|state| state.join(format!("outboard/nodes/{}.toml", &name[..32])));
         let record = path.as_ref().and_then(|path| toml::from_str(&fs::read_to_string(path).ok()?).ok());
-        Footprint { path, data_dir, record }
+        Footprint { path, data_dir, record, is_relied_on: true }
     }
 
     /// Fails unless a new cluster may begin in the empty directory.
@@ -86,7 +88,9 @@ impl Footprint {
 
         let text = toml::to_string(&record).expect("TOML can represent every field of a record");
         let written = self.path.as_deref().map(|path| write_durably(path, &text).map_err(|error| error.to_string()));
-        if let Err(why) = written.unwrap_or_else(|| Err("this user has no home directory".to_owned())) {
+        if let Err(why) = written.unwrap_or_else(|| Err("this user has no home directory".to_owned()))
+            && self.is_relied_on
+        {
             tracing::warn!(
                 why,
                 "cannot record the cluster outside of the data directory, so its loss could lead to a second \

@@ -92,6 +92,8 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let resident = formation::resident(&data_dir).map_err(not_started)?;
     let mut footprint = args.cluster_file.is_none().then(|| Footprint::of(&data_dir));
     if let Some(footprint) = &mut footprint {
+        // A node with peers asks them before it creates a cluster.
+        footprint.is_relied_on = args.discovery.peers().is_empty();
         footprint.record(&resident, false);
     }
     args.audit_log.as_deref().map(check_audit_log).transpose()?;
