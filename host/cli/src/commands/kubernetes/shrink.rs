@@ -74,7 +74,7 @@ pub(super) async fn run(global: &Global, args: &ShrinkArgs, out: &mut Output) ->
     };
 
     // The rights of this Job are as new as its pod.
-    let may_pass = |error: &CliError| admin::is_passing(error) || error.code == Code::Forbidden;
+    let may_pass = |error: &CliError| admin::is_passing(error) || api.is_some() && error.code == Code::Forbidden;
     if let Err(error) = poll((PATIENCE, PAUSE), attempt, |result| !result.as_ref().is_err_and(may_pass)).await {
         let help = "the release has changed no pod; apply it again when all pods are ready, or first apply it with \
                     the earlier number of replicas";
