@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use outboard_identity::{Credentials, Principal, Validity};
-use outboard_net::{ClientConnection, Counters, Limits, Net, NetError, Options, TimeSource};
+use outboard_net::{ClientConnection, Counters, Limits, Net, NetError, Options, RevocationList, TimeSource};
 use outboard_raft::NodeId;
 use outboard_raft::SplitMix64;
 use tokio::net::UdpSocket;
@@ -86,6 +86,12 @@ async fn only_nodes_of_the_same_incarnation_of_a_cluster_connect() {
     until(|| new.net.counters().refused_protocol > 0 && other.net.counters().refused_protocol > 0).await;
     until(|| old.net.counters().refused_protocol > 0).await;
     assert_eq!(old.net.counters().peers_connected, 0);
+    // While it is still a member, it learns that it is behind. Once it is removed, it learns who goes on without it.
+    until(|| old.net.rivals().borrow().is_superseded).await;
+    assert!(old.net.rivals().borrow().survivors.is_empty());
+    for node in [&new, &other] {
+        node.net.set_access(RevocationList { removed_nodes: [NodeId(1)].into(), ..RevocationList::default() });
+    }
     until(|| old.net.rivals().borrow().survivors.len() == 2).await;
     assert_eq!(*new.net.rivals().borrow(), Default::default());
     assert!(old.events.try_recv().is_err() && new.events.try_recv().is_err(), "no frame from the other nodes arrives");
