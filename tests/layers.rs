@@ -108,7 +108,7 @@ const ONLY: &[(&str, &str, &str)] = &[
     ),
     ("host", "_LEVEL: u8", "wire/src/command.rs, wire/src/level.rs"),
     ("host/state/src/state_machine", "StateMachine", "mod.rs"),
-    ("host/state/src/state_machine", "Standby, WriteTrial, Direction", "engines/"),
+    ("host/state/src/state_machine", "standby::, Standby::, WriteTrial, Direction", "engines/"),
     ("host/replica/src/core/handlers", "Server", "admin.rs, members.rs, mod.rs, updates.rs, writes.rs"),
     ("host/replica/src/core", "WriteQueue, LongWrites", "handlers/writes.rs"),
     ("host/replica/src/core", "ReadQueue", "handlers/reads.rs"),

@@ -9,4 +9,4 @@ pub use crate::data_dir::fence::{is_new_founder, vouch_for_founder};
 pub use crate::data_dir::folder::{FormError, Resident, has_tables, holds_node, incarnation, resident};
 pub use crate::data_dir::leftovers::{Leftovers, clear, give_up, leftovers};
 pub use crate::data_dir::recovery_due::{is_recovery_due, set_recovery_due};
-pub use crate::recovery::history::first_entry;
+pub use crate::history::first_entry;

@@ -36,6 +36,7 @@
 //! | `reply_sender` | delivers answers to clients, listeners and other nodes |
 //! | [`formation`] | the public functions for data directories |
 //! | `data_dir` | the files of a node |
+//! | `history` | where the log of a restored, recovered or promoted cluster begins |
 //! | `protocols` | decodes the requests of clients of every release |
 //! | `signer` | the certificate authority, if this node has its key |
 //! | `transport` | sends messages to other nodes |
@@ -71,6 +72,7 @@ mod error;
 mod files;
 pub mod formation;
 mod gateway;
+mod history;
 mod listener_calls;
 mod loop_sender;
 mod node;

@@ -8,7 +8,6 @@
 //! start. See `damage`.
 
 mod damage;
-pub(crate) mod history;
 pub(crate) mod migration;
 pub(crate) mod offline;
 pub(crate) mod replayed;

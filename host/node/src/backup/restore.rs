@@ -2,7 +2,7 @@
 //!
 //! The tables get the records of the backup and a fresh control state, as if the node had installed
 //! a snapshot, and the log begins far beyond the index of the backup
-//! ([`crate::recovery::history`]). Members that join later get everything in a snapshot, because
+//! ([`crate::history`]). Members that join later get everything in a snapshot, because
 //! the log does not have it.
 //!
 //! Invariants: `node.toml` is written last, so the directory contains the whole data or no node.
@@ -133,8 +133,7 @@ impl Restore {
         if !is_possible {
             return Err(BackupError::Damaged { what: "its index or time is impossible", piece_at: 0 }.into());
         }
-        let position =
-            Position { index: crate::recovery::history::first_index(outboard_raft::Index(info.index)), term: TERM };
+        let position = Position { index: crate::history::first_index(outboard_raft::Index(info.index)), term: TERM };
         let engines = self.dir.join(ENGINES);
         component_store::save(&engines, &info.engine.digest, backup.engine())
             .map_err(|source| StartError::Folder { path: engines, source })?;

@@ -1,7 +1,7 @@
 //! A node that does not run, and whose tables have got all entries of its log, committed or not.
 //!
 //! A new history must not use the indexes of entries that only the lost nodes had
-//! ([`super::history`]), and a log has no gaps. So the tables get the new membership at a much
+//! ([`crate::history`]), and a log has no gaps. So the tables get the new membership at a much
 //! higher index. From then on they are ahead of the log, as after a snapshot, and every start knows
 //! how to continue.
 

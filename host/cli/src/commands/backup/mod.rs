@@ -5,10 +5,12 @@
 //! | module | job |
 //! | --- | --- |
 //! | `node` | the flags of `start` for an archive and a restore |
+//! | `resume` | restores from the archive that the node then continues |
 //! | `save`, `follow`, `log`, `restore`, `slots` | the subcommands |
 //! | `plan`, `sources`, `filter` | the settings of an archive; the nodes for `follow`; the selection of `log` |
 //! | `revocations` | the users and clients after a restore to an earlier moment |
 //! | `stored` | tells a backup from an archive |
+//! | `moments` | the moments of an archive that several clusters have kept |
 //! | `file`, `archive` | open, verify and describe a backup file and an archive |
 //! | `bucket`, `keys` | reach object storage, and read the keys for encryption |
 //! | `moment` | parses and prints times |

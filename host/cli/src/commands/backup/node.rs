@@ -69,13 +69,6 @@ fn until_with_text(text: &str) -> Result<(Until, String), String> {
     Ok((moment::parse_until(text)?, text.trim().to_owned()))
 }
 
-/// Lets the help of an error name the flags of `start` instead of those of `backup restore`.
-pub(super) fn with_flags_of_start(mut error: CliError) -> CliError {
-    let rename = |help: String| help.replace("--identity", "--restore-identity").replace("--until", "--restore-until");
-    error.help = error.help.map(rename);
-    error
-}
-
 impl BackupArgs {
     /// Takes settings from the configuration file if no flag or environment variable sets them.
     pub(crate) fn resolve(mut self, file: &Config) -> Result<BackupArgs, CliError> {
@@ -165,7 +158,7 @@ impl BackupArgs {
     pub(crate) fn restore(&self, node: &NewNode<'_>) -> Result<(), CliError> {
         let Some(source) = &self.restore_from else { return Ok(()) };
         let until = self.restore_until.as_ref().map(|(until, _)| *until);
-        restore::for_start(source, &self.keys(), until, node, |_| Ok(())).map_err(with_flags_of_start)
+        restore::for_start(source, &self.keys(), until, node, |_| Ok(())).map_err(restore::with_flags_of_start)
     }
 
     /// The settings of a node that restores from its own archive, if this is one.

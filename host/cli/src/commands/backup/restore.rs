@@ -296,3 +296,10 @@ fn not_restored(file: &Path, error: RestoreError) -> CliError {
     }
     .with_context("nothing was restored")
 }
+
+/// Lets the help of an error name the flags of `start` instead of those of `backup restore`.
+pub(super) fn with_flags_of_start(mut error: CliError) -> CliError {
+    let rename = |help: String| help.replace("--identity", "--restore-identity").replace("--until", "--restore-until");
+    error.help = error.help.map(rename);
+    error
+}

@@ -69,7 +69,7 @@ impl Resume<'_> {
 
     /// Fills the data directory of the first node.
     pub(crate) fn found(&self, node: &NewNode<'_>, mandate: Mandate, memory: Memory) -> Result<(), CliError> {
-        self.try_to_found(node, mandate, memory).map_err(super::node::with_flags_of_start)
+        self.try_to_found(node, mandate, memory).map_err(restore::with_flags_of_start)
     }
 
     fn try_to_found(&self, node: &NewNode<'_>, mandate: Mandate, memory: Memory) -> Result<(), CliError> {

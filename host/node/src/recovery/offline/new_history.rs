@@ -4,7 +4,7 @@ use super::{RecoveryPlan, open};
 use crate::audit;
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::recovery::history;
+use crate::history;
 use crate::recovery::replayed::ReplayedNode;
 use outboard_raft::{Membership, Payload, Position};
 use outboard_state::state_machine::StateMachine;
