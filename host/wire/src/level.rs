@@ -160,7 +160,7 @@ features! {
         Pauses,
         /// Nodes understand a request for the [commit index](crate::client::AdminRequest::CommitIndex).
         CommitIndex,
-        /// Nodes report their [`crate::lineage`], and the cluster counts the changes of its members.
+        /// Nodes report their [`crate::lineage`], and the cluster keeps milestones and counts its memberships.
         Lineage,
         /// A learner can be a [`crate::standby`].
         Standbys,

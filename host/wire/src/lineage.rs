@@ -24,13 +24,25 @@ impl From<EntryId> for outboard_raft::Position {
     }
 }
 
+/// The first entry of a term, or its first command. A history forks only with a new leader, but both
+/// sides may give that leader the same term. Their first commands still differ, at least in their time.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Milestone {
+    /// The index of the entry.
+    pub index: u64,
+    /// Its term.
+    pub term: u64,
+    /// The XXH3 hash of its command, if it has one.
+    pub command: Option<u64>,
+}
+
 /// How far the history of the sender reaches. It is sent on each new connection, and every second.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LineageReport {
     /// The last entry that the sender has applied. Every later leader has it.
     pub applied: EntryId,
-    /// The last entry of the sender's log.
-    pub last: EntryId,
+    /// The last milestone up to `applied`.
+    pub milestone: Option<Milestone>,
     /// How often the members have changed up to `applied`. It never falls within one history.
     pub member_changes: u64,
     /// The voters at `applied`.

@@ -186,6 +186,9 @@ impl Core {
             }
             Event::SnapshotOffered(offer) => upkeep::answer_offer(server, handlers, duties, offer, out),
             Event::SnapshotArriving(reception) => duties.snapshots.on_reception(node, reception, out),
+            Event::SnapshotStaged { from, meta, .. } if duties.lineage.has_forked_from(from) => {
+                out.push(Action::Owner(OwnerAction::DiscardSnapshot(meta.position)))
+            }
             Event::SnapshotStaged { from, term, meta } => duties.snapshots.on_staged(from, term, meta, out),
             Event::SnapshotInstalled { meta, report } => {
                 duties.snapshots.on_installed(node, meta.position, duties.observations.peers_applied());

@@ -139,7 +139,8 @@ pub(super) fn answer_offer(
     out: &mut Vec<Action>,
 ) {
     let Offer { from, term, .. } = offer;
-    let answer = duties.snapshots.on_offer(&server.node, offer, duties.state_check.is_isolated());
+    let must_wait = duties.state_check.is_isolated() || !duties.lineage.trusts(&server.node, from);
+    let answer = duties.snapshots.on_offer(&server.node, offer, must_wait);
     if answer == OfferAnswer::NotNeeded {
         // Raft answers a snapshot without news with the end of its committed log.
         let empty = SnapshotMeta { position: Position::ZERO, membership: Membership::default() };
@@ -154,7 +155,6 @@ pub(super) fn answer_offer(
 pub(super) fn check_lineage(server: &mut Server, handlers: &mut Handlers, duties: &mut Duties, out: &mut Vec<Action>) {
     let ending = duties.standbys.order.take().or_else(|| duties.lineage.judge(&server.node));
     check_fit_to_lead(&mut server.node, duties);
-    duties.lineage.announce_changes(&server.node, out);
     if duties.lineage.is_superseded() {
         server.node.lifecycle.retire(server.node.now);
     }

@@ -20,6 +20,7 @@ use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, 
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitSetting};
+use outboard_wire::lineage::Milestone;
 use outboard_wire::table_change::ChangeTables;
 use outboard_wire::waiting::{Blocked, Queues};
 use serde::Serialize;
@@ -127,6 +128,12 @@ fn the_tables_of_a_change_are_stored_as_fixed_bytes() {
     let tables = ChangeTables { change: 200, old: "a".into(), new: "b".into(), is_automatic: true, range: Some(300) };
     check("change-tables", &tables);
     check("change-timers", &(200_u64, super::FirstTimers::from([((300, b'p'), 5)])));
+}
+
+#[test]
+fn milestones_are_stored_as_fixed_bytes() {
+    let milestones = [(300, None), (301, Some(7))].map(|(index, command)| Milestone { index, term: 2, command });
+    check("milestones", &super::Milestones(milestones.into()));
 }
 
 #[test]

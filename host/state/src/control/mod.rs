@@ -7,6 +7,7 @@
 //! | 0 | `head` | [`AppliedState`]: position, time, chain, membership, engine, and so on |
 //! | 0 | `allowance` | [`Allowance`]: the limits of entries, the last grant, whether writes are deferred |
 //! | 0 | `copied-from` | the node whose state this is a copy of; not from the log ([`origin`]) |
+//! | 0 | `milestones` | the [`Milestones`] of the latest terms |
 //! | 0 | `reserve` | [`ConsumerReserve`]: its size and its use, while a disk is full |
 //! | 0 | `overdraft` | [`Overdraft`]: what writes have added while a disk is full |
 //! | 0 | `overruns` | the fuel of the latest [`overruns`], and their time |
@@ -46,9 +47,9 @@
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
 //!
-//! Head, reserve, overdraft, sessions, watchers, pipelines, pages of returns and job ids are written once per
-//! batch. Batches differ between nodes, so these writes are not part of the hash chain. Neither are table 8 and
-//! the audit trail, whose texts another release may word differently; the writes to the other tables are.
+//! Head, milestones, reserve, overdraft, sessions, watchers, pipelines, pages of returns and job ids are written
+//! once per batch. Batches differ between nodes, so these writes are not part of the hash chain. Neither are table 8
+//! and the audit trail, whose texts another release may word differently; the writes to the other tables are.
 //! [`Control`] is published to the core whenever it changes.
 //! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
 //! state machine only.
@@ -71,6 +72,7 @@ mod full_disks;
 pub(crate) mod job_ids;
 mod leases;
 pub mod level_zero;
+mod milestones;
 pub(crate) mod origin;
 pub(crate) mod overdraft;
 pub(crate) mod overruns;
@@ -95,6 +97,7 @@ pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
 pub(crate) use engine_changes::FirstTimers;
 pub use full_disks::FullDisks;
+pub use milestones::Milestones;
 pub(crate) use overdraft::Overdraft;
 pub(crate) use pipelines::Pipelines;
 pub use refusal::ChangeRefusal;
@@ -137,6 +140,8 @@ pub struct Control {
     pub membership: Membership,
     /// Names and addresses of the nodes.
     pub directory: Arc<Directory>,
+    /// Where the latest terms have begun.
+    pub milestones: Arc<Milestones>,
     /// Tokens and clients.
     pub access_state: Arc<AccessState>,
     /// The users of the Redis listeners.
@@ -176,6 +181,7 @@ impl Control {
             voters: applied_state.voters(),
             membership: applied_state.membership.clone(),
             directory: Arc::new(Directory::load(view, initial_members)?),
+            milestones: Arc::new(Milestones::load(view)?),
             access_state: Arc::new(AccessState::load(view)?),
             redis_users: Arc::new(redis_users::load(view)?),
             archives: Arc::new(Archives::load(view)?),

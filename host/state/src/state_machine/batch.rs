@@ -132,6 +132,7 @@ pub(crate) struct Batch {
     /// Whether a return has failed for the first time.
     pub(super) has_failed_return: bool,
     pub(super) control_changed: bool,
+    pub(super) has_milestone: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
     /// Total size of the entries and their replies, in bytes.
@@ -171,6 +172,7 @@ impl Batch {
             returns: ReturnCounts::default(),
             has_failed_return: false,
             control_changed: false,
+            has_milestone: false,
             has_stepped_back: false,
             missing_engine: None,
             bytes: 0,

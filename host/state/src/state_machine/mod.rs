@@ -339,6 +339,7 @@ impl StateMachine {
     fn apply_entry(&mut self, entry: Entry, chain: &mut Chain, batch: &mut Batch) -> Result<(), Halt> {
         let Position { index, .. } = entry.position();
         assert!(index == self.state.applied.position.index.next(), "entries are applied in order, each once");
+        let before = (self.state.applied.position.term, self.state.applied.format_level);
         self.state.applied.position = entry.position();
         let change = self.state.change().map(|change| change.id);
         let (outcome, response) = match &entry.payload {
@@ -350,6 +351,7 @@ impl StateMachine {
             }
             Payload::Command(bytes) => self.apply_payload(bytes, batch)?,
         };
+        self.state.note_milestone(&entry, before, batch);
         let ended_us = self.engines.now_us();
         let time = Duration::from_micros(ended_us - std::mem::replace(&mut batch.entry_began_us, ended_us));
         if let Payload::Command(payload) = &entry.payload {
@@ -583,6 +585,9 @@ impl StateMachine {
     fn commit(&mut self, mut batch: Batch) -> Result<Applied, Halt> {
         if !batch.responses.is_empty() {
             self.clients.save(&mut batch.txn)?;
+            if batch.has_milestone {
+                self.state.control.milestones.save(&mut batch.txn)?;
+            }
             self.state.applied.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(self.state.index()))?;
         }

@@ -6,7 +6,7 @@ use super::batch::{Batch, Decided, outcome};
 use super::deferral::Cause;
 use crate::control::{ActiveEngine, Allowance, AppliedState, Control, InitialMembers, Vacancy, audit};
 use crate::halt::Halt;
-use outboard_raft::Membership;
+use outboard_raft::{Entry, Membership, Term};
 use outboard_sandbox::Failure;
 use outboard_store::{StoreError, View};
 use outboard_wire::client::Response;
@@ -50,6 +50,17 @@ impl Replicated {
     pub(super) fn set_format_level(&mut self, level: u8, batch: &mut Batch) {
         batch.control_changed |= self.control.format_level != level;
         (self.applied.format_level, self.control.format_level) = (level, level);
+    }
+
+    /// Keeps the entry that was just applied if it is a milestone. One that raises the format level
+    /// counts as the first of a term. `before` are the term and the format level of the previous entry.
+    #[inline]
+    pub(super) fn note_milestone(&mut self, entry: &Entry, before: (Term, u8), batch: &mut Batch) {
+        let is_first = before != (entry.term, self.applied.format_level);
+        if (is_first || self.control.milestones.awaits(entry)) && self.applied.has(Feature::Lineage) {
+            Arc::make_mut(&mut self.control.milestones).add(entry);
+            (batch.has_milestone, batch.control_changed) = (true, true);
+        }
     }
 
     /// The limits of the current entry.

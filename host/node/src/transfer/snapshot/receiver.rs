@@ -110,7 +110,8 @@ impl Transfer<'_> {
                 self.on_disk(|incoming| incoming.set_aside.make_room()).await.map_err(Stop::failed)?;
                 None
             }
-            OfferAnswer::SetTablesAside | OfferAnswer::Busy => Some("it is replacing its tables".to_owned()),
+            OfferAnswer::SetTablesAside => Some("it is replacing its tables".to_owned()),
+            OfferAnswer::Busy => Some("it is replacing its tables, or may have another history".to_owned()),
             OfferAnswer::NotNeeded => Some("it needs only the log".to_owned()),
             OfferAnswer::NoRoom(bytes) => Some(format!("it needs {} MiB more free space", bytes.div_ceil(1 << 20))),
         };

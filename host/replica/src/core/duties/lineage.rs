@@ -6,9 +6,8 @@
 //! - After a start, a node waits for the calls of other members before it stands for election.
 //! - Peers tell each other how far their histories reach. A node that lacks an entry that a peer has
 //!   applied does not lead. It could not win an honest election either, so this costs nothing.
-//! - A node takes the Raft messages of a peer only if nothing shows that their histories have forked.
-//!   A compacted log may show nothing, so it also follows no peer that has connected with earlier
-//!   members and a shorter log.
+//! - A node takes Raft messages and snapshots from a peer only after both have compared their histories,
+//!   and found no fork. The one that has applied more can tell by the milestones, also without the log.
 //!
 //! Of two forked histories, the one with more changes of the members prevails. A node of the other
 //! one starts again without its data if it was the only voter, and stops otherwise. If the number
@@ -47,8 +46,6 @@ pub(crate) struct Lineage {
     /// Ticks for which this node still waits for calls. They do not pass while the node stalls.
     wait_ticks: u32,
     peers: BTreeMap<NodeId, Peer>,
-    /// The number of changes of the members that this node has last announced to all peers.
-    announced_changes: u64,
     /// The arrival of the first and of the last report of a loss that this leader ignores, by peer.
     ignored_losses_us: BTreeMap<NodeId, (u64, u64)>,
     /// Whether a member says that this node was removed.
@@ -65,8 +62,6 @@ struct Peer {
     report: LineageReport,
     /// What this node makes of the report.
     comparison: Comparison,
-    /// Whether all of its reports on this connection could be those of a copy with earlier members.
-    may_be_old_copy: bool,
     /// The arrival of the first and of the last report, while all of them say that there is a fork.
     fork_reported_us: Option<(u64, u64)>,
 }
@@ -82,11 +77,8 @@ impl Peer {
         self.comparison == Comparison::Forked || is_confirmed
     }
 
-    /// Whether a Raft message of this peer is safe to process.
-    fn is_trusted_with(&self, message: &Message) -> bool {
-        let is_from_leader =
-            || matches!(message, Message::Append { .. } | Message::Heartbeat { .. } | Message::Commit { .. });
-        !(self.has_forked() || self.may_be_old_copy && is_from_leader())
+    fn is_compatible(&self) -> bool {
+        self.comparison == Comparison::Compatible && self.report.yours == Comparison::Compatible
     }
 }
 
@@ -96,7 +88,6 @@ impl Lineage {
             incarnation: settings.incarnation,
             wait_ticks: ticks(settings.call_wait),
             peers: BTreeMap::new(),
-            announced_changes: 0,
             ignored_losses_us: BTreeMap::new(),
             is_disowned: false,
             is_superseded: settings.is_superseded,
@@ -155,18 +146,28 @@ impl Lineage {
     /// Whether this node processes a message of a peer.
     #[inline]
     pub(crate) fn admits(&self, node: &NodeState, from: NodeId, message: &PeerMessage) -> bool {
-        let peer = self.peers.get(&from).filter(|peer| peer.comparison != Comparison::Unheard);
-        if let PeerMessage::Raft(envelope) = message {
-            // The only voter may have committed entries that nobody else knows, so it cannot just follow.
-            let is_starting_over = self.ahead.is_some() && node.is_only_voter();
-            let is_trusted = |peer: &Peer| peer.is_trusted_with(&envelope.message);
-            !is_starting_over && peer.map_or_else(|| !node.control.has(Feature::Lineage), is_trusted)
-        } else if matches!(message, PeerMessage::StateHashes(_) | PeerMessage::StateReport(_)) {
-            // The hashes of an old copy must not make this node discard its tables.
-            !peer.is_some_and(|peer| peer.has_forked() || peer.may_be_old_copy)
-        } else {
-            matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !peer.is_some_and(Peer::has_forked)
+        // The hashes of an old copy must not make this node discard its tables.
+        if matches!(message, PeerMessage::Raft(_) | PeerMessage::StateHashes(_) | PeerMessage::StateReport(_)) {
+            return self.trusts(node, from);
         }
+        matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !self.has_forked_from(from)
+    }
+
+    /// Whether a peer may change the log or the tables of this node.
+    #[inline]
+    pub(crate) fn trusts(&self, node: &NodeState, peer: NodeId) -> bool {
+        // The only voter may have committed entries that nobody else knows, so it cannot just follow.
+        let is_starting_over = self.ahead.is_some() && node.is_only_voter();
+        !is_starting_over && self.heard(peer).map_or_else(|| !node.control.has(Feature::Lineage), Peer::is_compatible)
+    }
+
+    pub(crate) fn has_forked_from(&self, peer: NodeId) -> bool {
+        self.heard(peer).is_some_and(Peer::has_forked)
+    }
+
+    /// A peer that has reported on its current connection.
+    fn heard(&self, peer: NodeId) -> Option<&Peer> {
+        self.peers.get(&peer).filter(|peer| peer.comparison != Comparison::Unheard)
     }
 
     /// The peer may come back with another history.
@@ -184,20 +185,11 @@ impl Lineage {
         }
 
         let is_asked = report.yours == Comparison::Unheard;
-        let earlier = self.peers.get(&from).filter(|peer| peer.comparison != Comparison::Unheard);
-
-        // A leader has all that this node has applied, and an old copy steps down once it has heard of
-        // this node. A true leader may be slow to apply, so only the first report raises the doubt.
-        let has_earlier_members = report.member_changes < node.control.directory.changes();
-        let may_be_old_copy = earlier.is_none_or(|peer| peer.may_be_old_copy)
-            && has_earlier_members
-            && (is_asked || report.last.index < node.raft.applied().0);
-
         let now_us = node.now.mono_us;
-        let first_us = earlier.and_then(|peer| peer.fork_reported_us).map_or(now_us, |(first, _)| first);
+        let first_us = self.heard(from).and_then(|peer| peer.fork_reported_us).map_or(now_us, |(first, _)| first);
         let fork_reported_us = (report.yours == Comparison::Forked).then_some((first_us, now_us));
 
-        let peer = Peer { report, comparison, may_be_old_copy, fork_reported_us };
+        let peer = Peer { report, comparison, fork_reported_us };
         let before = self.peers.insert(from, peer).map(|peer| peer.comparison);
         let is_forked = comparison == Comparison::Forked;
         let is_news = before.is_none_or(|it| it == Comparison::Unheard || (it == Comparison::Forked) != is_forked);
@@ -207,15 +199,6 @@ impl Lineage {
         }
         if is_asked || is_news {
             self.send_report(node, from, out);
-        }
-    }
-
-    /// Reports to all peers if the members have changed. A node that has caught up may soon lead, and
-    /// its peers must not take it for an old copy then.
-    pub(crate) fn announce_changes(&mut self, node: &NodeState, out: &mut Vec<Action>) {
-        let changes = node.control.directory.changes();
-        if std::mem::replace(&mut self.announced_changes, changes) != changes {
-            node.connected_peers.iter().for_each(|peer| self.send_report(node, *peer, out));
         }
     }
 
@@ -230,7 +213,7 @@ impl Lineage {
 
         let report = LineageReport {
             applied: node.applied_position().into(),
-            last: node.raft.last().into(),
+            milestone: node.control.milestones.at(node.raft.applied().0),
             member_changes: node.control.directory.changes(),
             voters: node.control.voters.iter().map(|voter| voter.0).collect(),
             yours,
@@ -275,8 +258,7 @@ impl Lineage {
 
         let order = HistoryOrder::Rejoin(Rejoining {
             incarnation: self.incarnation,
-            // An earlier process may have led alone, in a term that the cluster has used too. No
-            // comparison of indexes and terms shows that.
+            // A snapshot with the machine's memory goes on in its old term, which no milestone shows.
             saves_data: true,
             // The other one of two voters has every committed entry, and cannot lead without this vote.
             may_vote: voters.len() == 2,
@@ -294,7 +276,13 @@ fn compare(node: &NodeState, report: &LineageReport) -> Comparison {
     let by_changes = report.member_changes.cmp(&node.control.directory.changes());
     let has_other_members = by_changes.is_ne() && by_changes != applied.index.cmp(&node.raft.applied());
 
-    if has_other_entry || has_other_members { Comparison::Forked } else { Comparison::Compatible }
+    // Within one history, both have the same last milestone before any entry that both have applied.
+    let shared = applied.index.min(node.raft.applied()).0;
+    let is_comparable = report.milestone.is_none_or(|milestone| milestone.index <= shared);
+    let own = node.control.milestones.at(shared).filter(|_| is_comparable);
+    let has_other_leader = own.is_some() && own != report.milestone;
+
+    if has_other_entry || has_other_members || has_other_leader { Comparison::Forked } else { Comparison::Compatible }
 }
 
 /// Whether this node's log lacks an entry, and has not compacted it either.

@@ -34,9 +34,9 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(crate) fn on_offer(&mut self, node: &NodeState, mut offer: Offer, is_isolated: bool) -> OfferAnswer {
+    pub(crate) fn on_offer(&mut self, node: &NodeState, mut offer: Offer, must_wait: bool) -> OfferAnswer {
         let commit = node.raft.commit();
-        let answer = if !matches!(self.installation, Installation::None) || is_isolated {
+        let answer = if !matches!(self.installation, Installation::None) || must_wait {
             OfferAnswer::Busy
         } else if commit > Index(0) && commit.0 >= offer.cluster.map_or(offer.index.0, |cluster| cluster.log_base) {
             OfferAnswer::NotNeeded

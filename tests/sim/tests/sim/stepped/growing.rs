@@ -1,7 +1,7 @@
 //! A stepped cluster that begins with one voter and grows, and whose nodes can return from copies of
 //! their disks. Nodes have their ids here, which begin at 1.
 
-use crate::stepped::harness::{command, ok};
+use crate::stepped::harness::{command, command_with, ok};
 use outboard_node::stepped::{CALL_WAIT, Now, Settings, SteppedNode, Waiting};
 use outboard_node::{Halt, HaltKind};
 use outboard_raft::{Config, NodeId, RoleKind};
@@ -10,7 +10,7 @@ use outboard_sim::store::SimStore;
 use outboard_store::Store;
 use outboard_wal::MemDisk;
 use outboard_wire::access::{AccessCommand, Enrolled, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
-use outboard_wire::client::{AdminRequest, Owner, Request, RequestBody, Response, UpdateRequest};
+use outboard_wire::client::{AdminRequest, Consistency, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::standby::Rejoining;
 use std::collections::{BTreeMap, BTreeSet};
@@ -365,6 +365,11 @@ impl GrowingCluster {
 
     pub(crate) fn call(&mut self, id: u64, arguments: &[&str]) -> Response {
         self.submit(id, command(arguments))
+    }
+
+    /// Reads a key from the tables of a node, with or without a leader.
+    pub(crate) fn read_locally(&mut self, id: u64, key: &str) -> Response {
+        self.submit(id, command_with(&["GET", key], Consistency::Stale, None))
     }
 
     /// Waits until a node follows a leader that runs, or leads, and writes through it.

@@ -9,6 +9,7 @@ mod damage;
 mod divergence;
 mod election_timeout;
 mod engine_changes;
+mod forks;
 mod growing;
 mod harness;
 mod housekeeping;

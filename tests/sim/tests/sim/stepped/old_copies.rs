@@ -6,7 +6,7 @@ use crate::stepped::harness::{ok, reply};
 use outboard_raft::{Envelope, Message, NodeId, Payload, RoleKind};
 use outboard_wire::access::{MemberChange, NodeRole};
 use outboard_wire::client::Response;
-use outboard_wire::lineage::{Comparison, LineageReport};
+use outboard_wire::lineage::{Comparison, LineageReport, Milestone};
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeSet;
 
@@ -242,9 +242,10 @@ fn a_node_that_has_given_way_does_not_stop_for_a_late_report_about_its_old_histo
     cluster.cut_off.clear();
     cluster.until("the copy to give way", |cluster| !cluster.rejoined.is_empty());
 
-    let last = cluster.node(2).raft().last().into();
+    let applied = cluster.node(2).raft().last().into();
     let (voters, yours) = (vec![1, 2, 3], Comparison::Forked);
-    let late = LineageReport { applied: last, last, member_changes: 7, voters, yours, is_superseded: false };
+    let milestone = Some(Milestone { index: u64::MAX, term: 9, command: None });
+    let late = LineageReport { applied, milestone, member_changes: 7, voters, yours, is_superseded: false };
     cluster.deliver(2, 1, &PeerMessage::Lineage(late));
     assert_n1_rejoins(&mut cluster);
 }
@@ -344,13 +345,14 @@ fn two_copies_that_have_led_together_stop_when_they_reach_the_cluster() {
 }
 
 #[test]
-fn a_cluster_whose_logs_cannot_show_the_fork_takes_nothing_from_two_copies_that_have_led_together() {
+fn two_copies_that_have_led_together_also_stop_if_the_logs_cannot_show_the_fork() {
     let mut cluster = with_two_copies_that_lead(1);
     leave_n1_behind(&mut cluster, &[3, 4, 5]);
 
     cluster.cut_off.clear();
+    cluster.pass_ticks(100);
+    assert_eq!(cluster.fenced, BTreeSet::from([1, 2]));
     assert_one_history(&mut cluster, 3);
-    assert!(cluster.fenced.iter().all(|id| *id < 3) && cluster.rejoined.is_empty());
 }
 
 #[test]
