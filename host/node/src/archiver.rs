@@ -5,6 +5,7 @@
 //! silent, that fails where this node may succeed, or that does not encrypt although this node would.
 
 mod members;
+pub(crate) mod successor;
 
 use crate::backup::keeper::{Ended, Keeper, Nodes, Plan, STORE_PAUSE};
 use crate::task_context::TaskContext;
@@ -42,7 +43,8 @@ impl Archiver {
             // The archive, and the lock of its directory, belong to the promoted cluster from then on.
             let mut rivals = context.net.rivals();
             tokio::select! {
-                () = run(context, plan, name, current) => {}
+                () = run(context.clone(), plan.clone(), name, current) => {}
+                () = successor::watch(&context, &plan) => {}
                 _ = rivals.wait_for(|rivals| rivals.is_superseded) => {}
             }
         });

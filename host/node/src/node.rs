@@ -5,6 +5,7 @@ mod open;
 mod startup;
 mod threads;
 
+use crate::archiver::successor;
 use crate::backup::keeper::Plan;
 use crate::clock::{Clock, RealTime};
 use crate::data_dir::folder::DataFolder;
@@ -57,6 +58,7 @@ impl Node {
     pub fn start_with_archive(settings: NodeSettings, archive: Option<Plan>) -> Result<Node, StartError> {
         let folder = DataFolder::open(&settings.data_dir)?;
         fence::check(&folder.dir)?;
+        archive.iter().try_for_each(|plan| successor::check(plan, folder.cluster, &folder.dir))?;
         let folder = orders::carry_out(folder)?;
         let listen = addresses::listen_address(&folder.own.address, &settings)?;
         let parts = NodeParts::open(&folder, &settings)?;

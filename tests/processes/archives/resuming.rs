@@ -178,8 +178,8 @@ fn slow_one_line_creates_a_cluster_and_restores_it_after_each_loss_and_all_momen
 
 #[test]
 #[ignore = "slow"]
-fn slow_no_cluster_is_restored_beside_a_live_one_and_one_that_returns_spoils_nothing() {
-    let machines = Machines::new(3);
+fn slow_no_cluster_is_restored_beside_a_live_one_and_one_that_returns_stops() {
+    let machines = Machines::new(2);
     let old = machines.start(0);
     machines.continue_story(0, 1, "", "a");
 
@@ -190,19 +190,40 @@ fn slow_no_cluster_is_restored_beside_a_live_one_and_one_that_returns_spoils_not
     drop(old);
     let new = machines.start(1);
     machines.continue_story(1, 1, "a", "-new");
-    let old = machines.start(0);
-    wait_for("the old cluster to notice", || {
-        let status = machines.run(0, "status");
-        (status.code == Some(10) && status.text().contains("has been restored from this archive")).then_some(())
-    });
+    let refused =
+        machines.start(0).finish().assert_exit(6).assert_stderr(["OB6006", "in place of this node's cluster"]);
+    assert!(!refused.stderr.contains("listens on"), "{}", refused.stderr);
     let index = machines.continue_story(1, 1, "a-new", "!");
     assert_eq!(machines.read("verify", &[]).ok().document()["flaws"], serde_json::json!([]));
     assert_eq!(machines.story_at(&index.to_string()), "a-new!");
 
-    // The replaced cluster still counts as alive.
+    // The operator decides for the old cluster.
     drop(new);
-    machines.start(2).finish().assert_exit(6).assert_stderr(["a cluster still writes"]);
-    drop(old);
+    let link = refused.stderr.split_once("and delete ").and_then(|(_, rest)| rest.split_once(')')).expect("a link").0;
+    fs::remove_file(link).and_then(|()| fs::remove_file(machines.dir(0).join("fenced"))).expect("both exist");
+    let _old = machines.start(0);
+    machines.continue_story(0, 1, "a", "-old");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_no_cluster_serves_on_after_it_was_silent_and_has_been_restored() {
+    let machines = Machines::new(3).with_peers();
+    let old = [0, 1, 2].map(|n| machines.start(n));
+    machines.continue_story(0, 3, "", "a");
+
+    old.iter().for_each(|node| node.signal("STOP"));
+    let folder = TestFolder::create();
+    let program = Program::new(OUTBOARD, folder.path());
+    let elsewhere = Machines::with_archive(1, folder, program, &machines.archive);
+    let _new = elsewhere.start(0);
+    elsewhere.continue_story(0, 1, "a", "-new");
+    old.iter().for_each(|node| node.signal("CONT"));
+
+    for node in old {
+        node.finish().assert_exit(6).assert_stderr(["in place of this node's cluster"]);
+    }
+    elsewhere.continue_story(0, 1, "a-new", "!");
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Plan {
         all.into_iter().take(ARCHIVE_KEYS_MAX).collect()
     }
 
-    fn survey_every(&self) -> Duration {
+    pub(crate) fn survey_every(&self) -> Duration {
         self.max_lag / 4
     }
 

@@ -94,6 +94,12 @@ impl Clusters {
         Ok(Heads::load(&self.root)?.clusters.contains(&earlier.0))
     }
 
+    /// The last cluster and its link, if it has taken the place of this one.
+    pub(crate) fn successor_of(&self, cluster: ClusterId) -> Result<Option<(ClusterId, PathBuf)>, ArchiveError> {
+        let Some(last) = self.links.last().filter(|last| last.cluster != cluster) else { return Ok(None) };
+        Ok(self.has_succeeded(last.cluster, cluster)?.then(|| (last.cluster, self.root.file(last).path())))
+    }
+
     /// The file that makes a cluster the successor of earlier ones.
     pub fn link_of(&self, cluster: ClusterId) -> Option<PathBuf> {
         self.find(cluster).map(|link| self.root.file(link).path())

@@ -100,8 +100,8 @@ impl Checks {
     }
 }
 
-/// Checks that a restore would choose this cluster. One that has been replaced writes on, so that its
-/// writes can be restored too, and nobody takes it for lost.
+/// Checks that a restore would choose this cluster. If not, nodes with `--archive` stop by themselves.
+/// A follower cannot stop its cluster, so it writes on and reports the split brain.
 async fn check_successor(keeper: &Keeper<impl Nodes>, home: &Home, listing: &Listing) -> Result<(), ArchiveError> {
     let home = home.clone();
     let checked = if home.has_link() || listing.has_links() { blocking(move || home.check()).await } else { Ok(()) };
