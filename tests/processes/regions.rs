@@ -6,7 +6,7 @@ use crate::OUTBOARD;
 use crate::readmes::{examples, without_numbers};
 use outboard_tests::{Cluster, CommandResult, LinkConditions, Redis, Reply, free_addresses, utf8, wait_for};
 use queue::Queue;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const PAGE: &str = "host/docs/operating/standby.md";
@@ -109,7 +109,18 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
     regions.cluster.caught_up();
     regions.run("standby promote --yes").assert_exit(4).assert_stderr(["outboard standby switch"]);
 
-    // The voters do not need the standbys, and say what these lack.
+    cut_the_standbys_off(&regions, &queue);
+    lose_the_home_region(&mut regions, &queue);
+    use_the_promoted_cluster(&mut regions, &archive);
+    restart_the_old_region(&mut regions);
+    go_back(&regions, queue);
+
+    let audit = regions.run("audit").ok();
+    assert!(["standby promote", "standby rejoin", "standby switch"].iter().all(|it| audit.text().contains(it)));
+}
+
+/// The voters do not need the standbys, and say what these lack.
+fn cut_the_standbys_off(regions: &Regions, queue: &Queue) {
     regions.connect(false);
     assert_eq!(regions.cluster.redis_client(2).call(["SET", "only", "at home"]), Reply::ok());
     queue.wait_for_more();
@@ -119,7 +130,9 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
         let status = regions.run(&format!("status -o json --endpoint {home}")).document();
         status["standby_lag_ms"].as_u64().filter(|lag_ms| *lag_ms > 1_000)
     });
+}
 
+fn lose_the_home_region(regions: &mut Regions, queue: &Queue) {
     regions.home.clone().into_iter().for_each(|n| regions.cluster.kill(n));
     let complete_until_ms = regions.plan_promotion()["complete_until_ms"].as_u64().expect("a time");
     regions.run("standby promote").assert_exit(2).assert_stderr(["may be lost", "--yes"]);
@@ -127,8 +140,10 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
     queue.point_at(regions.cluster.redis(4));
     queue.wait_for_more();
     queue.assert_delivered_until(complete_until_ms);
+}
 
-    // The promoted cluster has its users, grows, and keeps its archive.
+/// The promoted cluster has its users, grows, and keeps its archive.
+fn use_the_promoted_cluster(regions: &mut Regions, archive: &Path) {
     let mut redis = regions.cluster.redis_client(5);
     assert_eq!(redis.call(["AUTH", "app", "a-long-password-of-the-app"]), Reply::ok());
     assert_eq!(redis.call(["EXISTS", "only"]), Reply::Integer(0));
@@ -138,9 +153,11 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
     wait_for("a fourth voter", || (regions.roles()[new - 1] == "voter").then_some(()));
     regions.run(&format!("member remove n{new}")).ok();
     regions.cluster.wait_for_end(new);
-    wait_for("the archive to have the write", || (restored(&regions, &archive)? == "away").then_some(()));
+    wait_for("the archive to have the write", || (restored(regions, archive)? == "away").then_some(()));
+}
 
-    // The old region serves nobody, also after another restart without a connection.
+/// The old region serves nobody, also after another restart without a connection.
+fn restart_the_old_region(regions: &mut Regions) {
     regions.connect(true);
     for is_connected in [true, false] {
         regions.home.clone().into_iter().for_each(|n| regions.cluster.start_node(n));
@@ -154,11 +171,13 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
         }
         regions.connect(!is_connected);
     }
+}
 
+fn go_back(regions: &Regions, queue: Queue) {
     regions.follow_page("standby rejoin");
     regions.cluster.caught_up();
     let [backup] = &regions.outdated_backups()[..] else { panic!("one node saves its data") };
-    assert_eq!(restored(&regions, backup).as_deref(), Some("at home"));
+    assert_eq!(restored(regions, backup).as_deref(), Some("at home"));
 
     let before = queue.next_job();
     regions.follow_page("standby switch");
@@ -168,13 +187,10 @@ fn a_region_is_lost_and_returns_under_a_queue_as_the_page_shows() {
     queue.finish_with_each_job_once_since(before);
     assert_eq!(regions.roles(), ["voter", "voter", "voter", "standby", "standby", "standby"]);
     regions.cluster.settled();
-
-    let audit = regions.run("audit").ok();
-    assert!(["standby promote", "standby rejoin", "standby switch"].iter().all(|it| audit.text().contains(it)));
 }
 
 /// Restores a backup or an archive, and returns the value of the key `only`.
-fn restored(regions: &Regions, from: &std::path::Path) -> Option<String> {
+fn restored(regions: &Regions, from: &Path) -> Option<String> {
     let folder = outboard_tests::temp_dir();
     let (dir, program) = (folder.path().join("data"), regions.cluster.program());
     let address = free_addresses(1)[0].to_string();
