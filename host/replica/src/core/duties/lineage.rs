@@ -51,6 +51,8 @@ pub(crate) struct Lineage {
     /// Whether a member says that this node was removed.
     pub(crate) is_disowned: bool,
     is_superseded: bool,
+    /// The last leader that this process has known, as of the last [`Lineage::judge`].
+    last_leader: Option<NodeId>,
     /// A peer that knows better than this node, as of the last [`Lineage::judge`].
     ahead: Option<NodeId>,
     /// The last such peer that was worth a line in the log.
@@ -91,6 +93,7 @@ impl Lineage {
             ignored_losses_us: BTreeMap::new(),
             is_disowned: false,
             is_superseded: settings.is_superseded,
+            last_leader: None,
             ahead: None,
             logged: None,
         }
@@ -156,9 +159,14 @@ impl Lineage {
     /// Whether a peer may change the log or the tables of this node.
     #[inline]
     pub(crate) fn trusts(&self, node: &NodeState, peer: NodeId) -> bool {
-        // The only voter may have committed entries that nobody else knows, so it cannot just follow.
-        let is_starting_over = self.ahead.is_some() && node.is_only_voter();
+        let is_starting_over = self.ahead.is_some() && self.may_have_led_alone(node);
         !is_starting_over && self.heard(peer).map_or_else(|| !node.control.has(Feature::Lineage), Peer::is_compatible)
+    }
+
+    /// The only voter may have committed entries that nobody else knows, so it cannot just follow. That
+    /// does not hold for a follower that catches up through a time in which it was the only voter.
+    fn may_have_led_alone(&self, node: &NodeState) -> bool {
+        node.is_only_voter() && node.raft.leader().or(self.last_leader).is_none_or(|leader| leader == node.raft.id())
     }
 
     pub(crate) fn has_forked_from(&self, peer: NodeId) -> bool {
@@ -228,6 +236,7 @@ impl Lineage {
         if !node.is_leader() {
             self.ignored_losses_us.clear();
         }
+        self.last_leader = node.raft.leader().or(self.last_leader);
         self.peers.retain(|id, _| !node.control.directory.is_removed(*id));
 
         let changes = node.control.directory.changes();
@@ -238,7 +247,8 @@ impl Lineage {
         self.ahead = best.map(|(id, _)| *id);
 
         // Any other node just lags, and catches up as a follower.
-        let (id, peer) = best.filter(|(_, peer)| node.is_only_voter() || peer.has_forked())?;
+        let may_have_led_alone = self.may_have_led_alone(node);
+        let (id, peer) = best.filter(|(_, peer)| may_have_led_alone || peer.has_forked())?;
         let name = node.name_of(*id);
         if self.logged.replace(*id) != Some(*id) {
             let text = format!("{name} has acknowledged writes that this node lacks, so this node does not lead");
@@ -251,7 +261,7 @@ impl Lineage {
         if *member_changes == changes || *yours == Comparison::Unheard || !has_other_voter {
             return None;
         }
-        if !node.is_only_voter() {
+        if !may_have_led_alone {
             let why = format!("{name} has another history, with later members");
             return peer.has_surely_forked().then_some(StopReason::Fenced(why));
         }

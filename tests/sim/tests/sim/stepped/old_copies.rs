@@ -153,6 +153,22 @@ fn a_copy_from_before_its_node_gave_up_the_vote_never_leads_and_rejoins_as_a_lea
 }
 
 #[test]
+fn a_copy_catches_up_through_a_later_time_in_which_its_node_was_the_only_voter() {
+    let mut cluster = GrowingCluster::new();
+    cluster.grow(1, NodeRole::Voter);
+    let copy = cluster.copy(1);
+    cluster.change(1, MemberChange::Demote { node: 2 });
+    (0..20).for_each(|_| cluster.set(1, "alone", "1"));
+    cluster.change(1, MemberChange::Promote { node: 2 });
+    cluster.grow(1, NodeRole::Voter);
+    write_later(&mut cluster);
+
+    cluster.restore(1, copy);
+    assert_one_history(&mut cluster, 1);
+    assert!(cluster.rejoined.is_empty() && cluster.fenced.is_empty());
+}
+
+#[test]
 fn two_copies_that_are_a_majority_of_the_old_voters_elect_nobody_and_catch_up() {
     let (mut cluster, [first, second]) = grown_from_three_to_five(LONG_LOG_BYTES);
     let term = cluster.node(1).raft().term();
