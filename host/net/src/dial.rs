@@ -33,8 +33,8 @@ use crate::tls;
 /// Maximum duration of one connection attempt. Within it, QUIC resends its first packet after 150,
 /// 300 and 600 ms.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Age from which a connection attempt is abandoned when the peer dials this node. Its packets were
-/// probably lost, so a new attempt succeeds sooner.
+/// Age from which an unanswered connection attempt is abandoned when the peer dials this node. Its
+/// packets were probably lost, so a new attempt succeeds sooner.
 const STALE_DIAL_AGE: Duration = Duration::from_millis(100);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
@@ -82,9 +82,9 @@ async fn keep_connected(shared: &Shared, link: &Link) {
         has_failed = address == link.address();
         let dialled = tokio::select! {
             dialled = dial(shared, link, address) => dialled,
-            () = link.redial_requested_after(STALE_DIAL_AGE) => continue,
             () = shared.wait_closing() => return,
         };
+        let Some(dialled) = dialled.transpose() else { continue };
         match dialled {
             Ok(_) if shared.is_closing() => return,
             Ok((connection, lanes, guard)) => {
@@ -173,22 +173,29 @@ struct LaneStreams {
 
 type Dialled = (Connection, LaneStreams, ConnectionGuard);
 
-async fn dial(shared: &Shared, link: &Link, address: SocketAddr) -> Result<Dialled, NetError> {
+/// Returns `None` if a new attempt should replace this one. An attempt that has been answered is never
+/// replaced: it makes the peer dial too, so two distant nodes would interrupt each other for ever.
+async fn dial(shared: &Shared, link: &Link, address: SocketAddr) -> Result<Option<Dialled>, NetError> {
     let name = node_server_name(shared.cluster, link.node);
     let connecting = shared
         .endpoint
         .connect_with(shared.client_config(), address, &name)
         .map_err(|error| NetError::lost(format!("cannot connect to {address}: {error}")))?;
     let connect = async {
-        let connection = connecting.await?;
+        let connection = tokio::select! {
+            biased;
+            connection = connecting => connection?,
+            () = link.redial_requested_after(STALE_DIAL_AGE) => return Ok(None),
+        };
         let (control, _) = open_greeted(&connection, StreamKind::Control).await?;
         let append = open_one_way(&connection, StreamKind::Append).await?;
         let forward = open_one_way(&connection, StreamKind::Forward).await?;
-        Ok((connection, LaneStreams { control, append, forward }))
+        Ok(Some((connection, LaneStreams { control, append, forward })))
     };
     match timeout(DIAL_TIMEOUT, connect).await {
-        Ok(Ok((connection, lanes))) => match admit(shared, &connection) {
-            Ok(guard) => Ok((connection, lanes, guard)),
+        Ok(Ok(None)) => Ok(None),
+        Ok(Ok(Some((connection, lanes)))) => match admit(shared, &connection) {
+            Ok(guard) => Ok(Some((connection, lanes, guard))),
             Err(reason) => {
                 reason.close_code().close(&connection, None);
                 Err(refused_by_us(address, reason))

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use outboard_net::Lane;
 use outboard_raft::NodeId;
+use tokio::net::UdpSocket;
 
-use crate::harness::{Node, addresses, authority, pair, socket, socket_at, soon, until};
+use crate::harness::{LOOPBACK, Node, addresses, authority, pair, socket, socket_at, soon, until};
 
 fn numbered(number: u32, bytes: usize) -> Bytes {
     let mut frame = number.to_le_bytes().to_vec();
@@ -39,6 +42,45 @@ async fn frames_keep_their_order_within_a_lane_and_all_arrive() {
     assert_eq!(control, (0..2_000).collect::<Vec<_>>());
     assert_eq!(append, (1_000_000..1_002_000).collect::<Vec<_>>());
     assert_eq!(one.net.counters().control_dropped + one.net.counters().append_dropped, 0);
+}
+
+/// Returns an address at which each of two nodes reaches the other one, with a delay.
+async fn distance_between(nodes: [SocketAddr; 2], one_way: Duration) -> SocketAddr {
+    let socket = Arc::new(UdpSocket::bind(LOOPBACK).await.expect("a free port"));
+    let address = socket.local_addr().expect("it is bound");
+
+    tokio::spawn(async move {
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
+            let (socket, datagram, to) =
+                (socket.clone(), buffer[..length].to_vec(), nodes[usize::from(from == nodes[0])]);
+            tokio::spawn(async move {
+                tokio::time::sleep(one_way).await;
+                socket.send_to(&datagram, to).await
+            });
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn distant_nodes_that_dial_each_other_at_the_same_time_do_not_keep_starting_over() {
+    for one_way_ms in [40, 75, 150] {
+        let (authority, sockets) = (authority(), [socket(), socket()]);
+        let nodes = sockets.each_ref().map(|socket| socket.local_addr().expect("it is bound"));
+        let far = distance_between(nodes, Duration::from_millis(one_way_ms)).await;
+
+        let [first, second] = sockets;
+        let mut one = Node::start(&authority, 1, first, &[(NodeId(2), far)].into()).await;
+        let mut two = Node::start(&authority, 2, second, &[(NodeId(1), far)].into()).await;
+        one.up(2).await;
+        two.up(1).await;
+
+        for node in [one, two] {
+            let accepted = node.net.counters().peers_accepted;
+            assert!(accepted <= 2, "{accepted} connections at {one_way_ms} ms");
+        }
+    }
 }
 
 #[tokio::test]
