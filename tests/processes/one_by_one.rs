@@ -3,7 +3,7 @@
 
 use crate::OUTBOARD;
 use crate::monitoring::{get, with_pages};
-use outboard_tests::{Cluster, Redis, Reply, TEST_TIMEOUT, utf8, wait_for};
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, TEST_TIMEOUT, utf8, wait_for};
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -59,8 +59,14 @@ fn status_is_degraded_until_a_restarted_follower_has_applied_its_backlog_but_not
 
 #[test]
 fn every_node_can_be_wiped_as_soon_as_the_last_replacement_is_ready() {
-    let (mut cluster, pages) = with_pages(Cluster::create(OUTBOARD, 3).with_redis());
+    let (mut cluster, pages) = with_pages(Cluster::create_with_room(OUTBOARD, 3, 1).with_redis());
     cluster.run(["put", "job", "kept"]).ok();
+
+    // A replacement gets its vote a round trip after it has caught up.
+    let slow = LinkConditions { delay: Duration::from_millis(25), ..LinkConditions::default() };
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        cluster.proxy().set_both(one, other, slow);
+    }
 
     for n in cluster.all() {
         cluster.kill(n);
@@ -68,7 +74,7 @@ fn every_node_can_be_wiped_as_soon_as_the_last_replacement_is_ready() {
         cluster.run(["member", "replace", &format!("n{n}"), "--out", utf8(cluster.dir(n)), "--timeout", "60s"]).ok();
         cluster.start_node(n);
 
-        // The time between catching up and voting is short, so this loop takes no pause.
+        // A pause in this loop could hide that round trip.
         let deadline = Instant::now() + TEST_TIMEOUT;
         while get(pages[n - 1], "/readyz").is_none_or(|(code, _)| code != 200) {
             assert!(Instant::now() < deadline, "n{n} does not get ready: {}", cluster.log(n));
