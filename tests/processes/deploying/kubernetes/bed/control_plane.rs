@@ -66,7 +66,9 @@ pub(super) fn start(network: &Network) -> Vec<Running> {
 
     let common = format!("--kubeconfig={} --leader-elect=false --secure-port=0", network.path("kubeconfig").display());
     let controllers = format!("{common} --controllers={CONTROLLERS} --root-ca-file={folder}/ca.crt");
-    processes.extend([spawn("kube-controller-manager", &controllers), spawn("kube-scheduler", &common)]);
+    // If the scheduler misses a change of a volume claim, it tries the pod again only after five minutes.
+    let scheduler = format!("{common} --pod-max-in-unschedulable-pods-duration=5s");
+    processes.extend([spawn("kube-controller-manager", &controllers), spawn("kube-scheduler", &scheduler)]);
     wait_for("the controllers", || request("GET", &core("serviceaccounts/default"), &Value::Null).ok());
     processes
 }
