@@ -339,7 +339,9 @@ fn a_standby_that_was_removed_and_promoted_stops_serving_when_it_reaches_its_clu
     regions.cluster.kill(1);
     regions.cluster.start_node(2);
     let [home, away] = [1, 2].map(|n| regions.cluster.address(n));
-    regions.run(&format!("standby promote --yes --endpoint {away}")).ok();
+    let promote = |flag: &str| regions.run(&format!("standby promote {flag} --endpoint {away}"));
+    wait_for("the standby to answer", || promote("--dry-run").code.filter(|code| *code == 0));
+    promote("--yes").ok();
 
     regions.cluster.start_node(1);
     wait_for("the promoted node to step down", || {
