@@ -141,7 +141,7 @@ fn assert_all_hold(outcome: Outcome) -> Figures {
 
 fn no_job_is_lost_and_few_are_repeated_while_nodes_are_killed(tier: Tier) {
     let plan = |seed| with_queues(seed, &[Fault::Kill], 700_000);
-    let figures = assert_all_hold(campaign(0..tier.pick(3, 40), 1, plan));
+    let figures = assert_all_hold(campaign(0..tier.pick(8, 40), 1, plan));
     assert!(figures.repeated > 0 && figures.returned > figures.repeated, "{figures}");
 }
 both_tiers!(no_job_is_lost_and_few_are_repeated_while_nodes_are_killed);
@@ -169,7 +169,7 @@ fn no_client_waits_long_beside_connections_that_pipeline_expensive_writes(tier: 
 both_tiers!(no_client_waits_long_beside_connections_that_pipeline_expensive_writes);
 
 fn an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster(tier: Tier) {
-    let figures = assert_all_hold(campaign(3..tier.pick(7, 100), 1, Plan::with_old_copies));
+    let figures = assert_all_hold(campaign(3..tier.pick(12, 100), 1, Plan::with_old_copies));
     assert!(figures.copies_caught_up > figures.schedules / 2, "too few old copies: {figures}");
     assert!(figures.rejoined > figures.schedules / 8 && figures.stray_writes > 0, "too few only voters: {figures}");
 }
