@@ -176,6 +176,6 @@ fn a_session_is_written_once_for_a_batch() {
     }
     machine.drain();
     let tables: Vec<u32> = bytes(&machine).iter().map(|(table, _)| *table).collect();
-    assert_eq!(tables, [0, 1, 3], "the head, the engine, one session");
-    assert!(bytes(&machine)[2].1 < 64, "one reply is kept: the others are settled");
+    assert_eq!(tables, [0, 0, 1, 3], "the head, the milestones, the engine, one session");
+    assert!(bytes(&machine)[3].1 < 64, "one reply is kept: the others are settled");
 }
