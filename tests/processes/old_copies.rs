@@ -184,6 +184,42 @@ fn an_operator_can_give_up_the_writes_that_a_copy_and_a_lagging_voter_lack() {
     assert!(cluster.records_of(1).keys().eq(["again", "seen"]));
 }
 
+/// The tables of n2 are from before the write, as they are if it is killed right after that.
+#[test]
+fn a_write_that_an_unnoticed_copy_lacks_is_saved_before_it_is_replaced() {
+    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    cluster.run(["put", "early", "kept"]).ok();
+    cluster.settled();
+    (1..=3).for_each(|n| cluster.kill(n));
+    let [copy, tables] = ["copy", "tables"].map(|name| cluster.folder().join(name));
+    copy_folder(cluster.dir(1), &copy);
+    copy_folder(&cluster.dir(2).join("tables"), &tables);
+
+    (1..=2).for_each(|n| cluster.start_node(n));
+    cluster.run(["put", "job", "only on n2", "--timeout", "60s"]).ok();
+    cluster.kill(2);
+    roll_back(&mut cluster, &copy);
+    fs::remove_dir_all(cluster.dir(2).join("tables")).expect("the directory exists");
+    copy_folder(&tables, &cluster.dir(2).join("tables"));
+
+    // The first election repeats the term of the write, and the later ones leave it behind.
+    for _ in 0..3 {
+        [1, 3].into_iter().for_each(|n| cluster.start_node(n));
+        cluster.run(["put", "stray", "written", "--timeout", "60s"]).ok();
+        [1, 3].into_iter().for_each(|n| cluster.kill(n));
+    }
+    [1, 3].into_iter().for_each(|n| cluster.start_node(n));
+    cluster.run(["put", "stray", "again", "--timeout", "60s"]).ok();
+    cluster.start_node(2);
+
+    let has_write = |path: &PathBuf| fs::read_to_string(path).is_ok_and(|text| text.contains("only on n2"));
+    let file = wait_for("the saved write", || {
+        let paths = cluster.dir(2).join("replaced").read_dir().ok()?.map(|file| file.expect("readable").path());
+        paths.filter(|path| path.extension().is_some()).find(has_write)
+    });
+    cluster.wait_for_log(2, utf8(&file));
+}
+
 #[test]
 fn the_first_node_without_its_disk_creates_no_cluster_unless_it_has_always_been_alone() {
     let folder = temp_dir();

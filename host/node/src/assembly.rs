@@ -114,7 +114,7 @@ pub(crate) fn assemble(
     transport: &Arc<dyn PeerTransport>,
     loop_sender: &LoopSender,
 ) -> (Core, Workers, Jobs, PublishedState) {
-    let RecoveredNode { wal, machine, raft } = node;
+    let RecoveredNode { wal, machine, raft, replaced } = node;
     let components = machine.component_store().clone();
     let sandbox = components.sandbox().clone();
     let published = PublishedState::new(machine.publish());
@@ -154,7 +154,7 @@ pub(crate) fn assemble(
         }
     };
     let workers = Workers {
-        append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
+        append: AppendWorker::new(wal, replaced, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
         append_jobs,
         apply: ApplyWorker::new(
             machine,

@@ -29,6 +29,13 @@ fn since_boot() -> Duration {
     Duration::try_from(clock_gettime(clock)).expect("the time since the boot is not negative")
 }
 
+/// Formats milliseconds since 1970 for files that other programs read.
+pub(crate) fn rfc3339(time_ms: u64) -> String {
+    /// The end of the year 9999.
+    const TIME_MS_MAX: u64 = 253_402_300_799_999;
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX))).to_string()
+}
+
 impl Clock {
     pub(crate) fn start() -> Clock {
         Clock(Origin::Awake(Instant::now()))

@@ -27,6 +27,7 @@
 //! DIR/superseded   exists while a promoted standby has the place of this node's cluster
 //! DIR/outdated-INDEX.backup
 //!                  the data that the node has given up for that of its cluster (`orders.rs`)
+//! DIR/replaced/    writes that a later leader has replaced in the log (`replaced_writes.rs`)
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
@@ -77,6 +78,7 @@ pub(crate) mod private_folder;
 pub(crate) mod read_lease;
 pub(crate) mod recovery_due;
 pub(crate) mod repairs;
+pub(crate) mod replaced_writes;
 pub(crate) mod sightings;
 #[cfg(test)]
 mod tests;

@@ -13,6 +13,7 @@ pub(crate) mod offline;
 pub(crate) mod replayed;
 
 use crate::data_dir::folder::DataFolder;
+use crate::data_dir::replaced_writes::ReplacedWrites;
 use crate::error::StartError;
 use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, START_TAIL_BYTES};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
@@ -34,12 +35,14 @@ pub(crate) struct RecoveredNode {
     pub(crate) wal: Wal,
     pub(crate) machine: StateMachine,
     pub(crate) raft: Raft,
+    pub(crate) replaced: ReplacedWrites,
 }
 
 /// Identity and configuration of the node to recover.
 pub(crate) struct Recovery<'a> {
     /// Data directory, for error messages.
     pub(crate) dir: &'a Path,
+    pub(crate) replaced: ReplacedWrites,
     pub(crate) node: NodeId,
     pub(crate) cluster: u128,
     /// The founding nodes.
@@ -70,6 +73,7 @@ impl<'a> Recovery<'a> {
     ) -> Recovery<'a> {
         Recovery {
             dir: &folder.dir,
+            replaced: ReplacedWrites::in_dir(Some(&folder.dir)),
             node: folder.node,
             cluster: folder.cluster.0,
             members: folder.initial_members.clone(),
@@ -156,7 +160,7 @@ impl Recovery<'_> {
             );
         }
         let raft = self.raft(&mut wal, recovered, &machine)?;
-        Ok(RecoveredNode { wal, machine, raft })
+        Ok(RecoveredNode { wal, machine, raft, replaced: self.replaced.clone() })
     }
 
     /// Reconciles the log with the tables, and creates the Raft instance.
@@ -170,6 +174,7 @@ impl Recovery<'_> {
         if wal.position(applied.index) != Some(applied) {
             // A snapshot was installed, but the node crashed before the log was reset.
             tracing::info!(at = %applied, "the log restarts after the installed snapshot");
+            self.replaced.before_reset(wal, &machine.control().milestones).map_err(|error| self.wrong(error))?;
             wal.reset(applied).map_err(|error| self.wrong(error))?;
         }
         let tail = Tail::read(wal, applied.index).map_err(|error| self.wrong(error))?;

@@ -14,6 +14,7 @@
 
 use crate::assembly::{Jobs, WorkerSizes, Workers, assemble};
 use crate::data_dir::incoming::Staged;
+use crate::data_dir::replaced_writes::ReplacedWrites;
 use crate::error::{StartError, log_halt};
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::published::PublishedState;
@@ -53,7 +54,7 @@ use outboard_wire::returns::Receipt;
 use outboard_wire::standby::{HistoryOrder, Rejoining};
 use outboard_wire::status::{DiskSpace, Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -83,6 +84,8 @@ pub struct Settings {
     pub call_wait: Duration,
     /// The last [`FlushOutput::sightings`] of its earlier runs.
     pub sightings: Sightings,
+    /// A real directory in which it keeps the writes that a later leader replaces.
+    pub dir: Option<PathBuf>,
     /// Whether its tables were removed because they were damaged or differed from those of a
     /// majority, and not replaced yet.
     pub diverged: bool,
@@ -129,6 +132,7 @@ impl Settings {
             begun: false,
             call_wait: Duration::ZERO,
             sightings: Sightings::new(),
+            dir: None,
             diverged: false,
             compare_pause: Duration::MAX,
             last_loss: 0,
@@ -292,6 +296,7 @@ impl SteppedNode {
         let (_, own) = member(&settings.node);
         let recovery = Recovery {
             dir: Path::new(&dir),
+            replaced: ReplacedWrites::in_dir(settings.dir.as_deref()),
             node: settings.node,
             cluster: settings.cluster,
             members: initial_members,

@@ -4,9 +4,11 @@ use crate::event::Event;
 use crate::proposer::Proposer;
 use crate::reply::{ClientId, ReplyHandle};
 use outboard_raft::{Entry, Index, LogRequest, Persist, Position, SnapshotMeta};
+use outboard_state::control::Milestones;
 use outboard_state::dry_run::DryRun;
 use outboard_wire::changes::{Change, ChangeFilter};
 use outboard_wire::invocation::OwnedInvocation;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -30,6 +32,8 @@ pub enum AppendJob {
         /// When the loss was noticed, in milliseconds since 1970.
         at_ms: u64,
     },
+    /// Save the writes among these entries outside the log, because the cluster may have others in their place.
+    KeepWrites(RangeInclusive<Index>),
     /// Check this segment, which may be damaged.
     CheckSegment(u32),
     /// A snapshot is about to be installed. Make all waiting batches durable first, because the
@@ -39,6 +43,8 @@ pub enum AppendJob {
     Reset {
         /// The last entry that the snapshot contains.
         base: Position,
+        /// Those of the snapshot. They show which entries of the log it lacks.
+        milestones: Arc<Milestones>,
         /// The event for the core.
         then: Box<Event>,
     },

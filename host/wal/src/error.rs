@@ -84,6 +84,12 @@ pub enum WalError {
 }
 
 impl WalError {
+    /// The error for an operation on a file that has failed.
+    pub fn of_io(operation: &'static str, file: String, source: io::Error) -> WalError {
+        let full = matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+        if full { WalError::Full { operation, file } } else { WalError::Io { operation, file, source } }
+    }
+
     pub(crate) fn corrupt(file: String, offset: u64, what: impl Into<String>) -> WalError {
         WalError::Corrupt { file, offset, what: what.into() }
     }
@@ -96,10 +102,6 @@ pub(crate) trait IoContext<T> {
 
 impl<T> IoContext<T> for io::Result<T> {
     fn context(self, operation: &'static str, file: &str) -> Result<T, WalError> {
-        self.map_err(|source| {
-            let file = file.to_owned();
-            let full = matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-            if full { WalError::Full { operation, file } } else { WalError::Io { operation, file, source } }
-        })
+        self.map_err(|source| WalError::of_io(operation, file.to_owned(), source))
     }
 }

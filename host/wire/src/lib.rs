@@ -23,6 +23,7 @@ pub mod client;
 mod codec;
 pub mod command;
 mod command_arguments;
+pub mod command_outline;
 pub mod commit;
 pub mod condition;
 pub mod context;

@@ -100,6 +100,7 @@ impl Simulation<'_> {
             begun: node.begun,
             call_wait: if waits_for_calls { CALL_WAIT } else { Duration::ZERO },
             sightings: node.sightings.clone(),
+            dir: None,
             diverged: node.diverged,
             compare_pause: Duration::from_micros(self.plan.compare_us),
             last_loss: node.last_loss,

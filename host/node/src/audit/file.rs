@@ -4,6 +4,7 @@
 //!
 //! Invariant: [`POSITION`] names only records that are synced. A crash can repeat lines, and loses none.
 
+use crate::clock::rfc3339;
 use crate::files;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
@@ -15,7 +16,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// The file in the data directory, unless the operator has chosen another one.
@@ -29,19 +30,16 @@ const PAGE_RECORDS: usize = 2_048;
 /// Interval at which the node looks for new records.
 const PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The end of the year 9999, in milliseconds since 1970.
-const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// A record of this cluster in JSON.
 pub fn document(cluster: &str, record: &Record) -> Value {
     let Event { actor, action, outcome, count } = &record.event;
-    let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(record.time_ms.min(TIME_MS_MAX)));
     json!({
         "$type": "audit_record",
         "cluster": cluster,
         "number": record.number,
         "index": record.index,
-        "time": time.to_string(),
+        "time": rfc3339(record.time_ms),
         "time_ms": record.time_ms,
         "who": { "kind": actor.kind.name(), "name": Some(&actor.name).filter(|name| !name.is_empty()) },
         "from": actor.from.map(|from| from.to_string()),

@@ -6,6 +6,7 @@
 //! halts.
 
 use crate::clock::Clock;
+use crate::data_dir::replaced_writes::ReplacedWrites;
 use crate::error::log_halt;
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::transport::{self, PeerTransport};
@@ -22,6 +23,7 @@ use std::sync::mpsc::Receiver;
 /// The append worker.
 pub(crate) struct AppendWorker {
     wal: Wal,
+    replaced: ReplacedWrites,
     durability: Durability,
     transport: Arc<dyn PeerTransport>,
     loop_sender: LoopSender,
@@ -35,6 +37,7 @@ pub(crate) struct AppendWorker {
 impl AppendWorker {
     pub(crate) fn new(
         wal: Wal,
+        replaced: ReplacedWrites,
         durability: Durability,
         transport: Arc<dyn PeerTransport>,
         loop_sender: LoopSender,
@@ -42,6 +45,7 @@ impl AppendWorker {
     ) -> AppendWorker {
         AppendWorker {
             wal,
+            replaced,
             durability,
             transport,
             loop_sender,
@@ -80,6 +84,8 @@ impl AppendWorker {
         match job {
             AppendJob::Persist(Persist { id, hard_state, entries, then_send }) => {
                 if hard_state.is_some() || !entries.is_empty() {
+                    let kept = self.replaced.before_append(&mut self.wal, &entries)?;
+                    self.announce(kept);
                     self.wal.append(hard_state.as_ref(), &entries)?;
                     self.unsynced = true;
                 }
@@ -101,18 +107,30 @@ impl AppendWorker {
                 self.loop_sender.send(LoopMessage::LostEntries(reason));
                 Ok(())
             }
+            AppendJob::KeepWrites(entries) => {
+                self.replaced.keep(&mut self.wal, entries).map(|kept| self.announce(kept))
+            }
             AppendJob::CheckSegment(segment) => self.check(segment).map(drop),
             AppendJob::BeforeInstall(meta) => {
                 self.flush()?;
                 self.loop_sender.send(LoopMessage::Install(meta));
                 Ok(())
             }
-            AppendJob::Reset { base, then } => {
+            AppendJob::Reset { base, milestones, then } => {
                 self.flush()?;
+                let kept = self.replaced.before_reset(&mut self.wal, &milestones)?;
+                self.announce(kept);
                 self.wal.reset(base)?;
                 self.loop_sender.event(*then);
                 Ok(())
             }
+        }
+    }
+
+    /// Shows a text among the events of the status page.
+    fn announce(&self, text: Option<String>) {
+        if let Some(text) = text {
+            self.metrics.add_event(Clock::start().now().wall_ms, text);
         }
     }
 
@@ -245,8 +263,9 @@ mod tests {
         let locked = LockedLog::open(Box::new(disk.clone()), cluster.0, Default::default()).expect("free");
         let (wal, _) = locked.recover().expect("sound");
         let (loop_sender, mut messages) = tokio::sync::mpsc::unbounded_channel();
+        let (replaced, transport) = (ReplacedWrites::in_dir(None), Arc::new(net.sender()));
         let worker =
-            AppendWorker::new(wal, Durability::Sync, Arc::new(net.sender()), LoopSender(loop_sender), Arc::default());
+            AppendWorker::new(wal, replaced, Durability::Sync, transport, LoopSender(loop_sender), Arc::default());
         let (queue, waiting) = channel();
         for job in jobs {
             queue.send(job).expect("the worker has not begun");

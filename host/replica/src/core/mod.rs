@@ -501,6 +501,7 @@ impl Core {
         out.push(node.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(node.format_levels.own_program()) });
         duties.lineage.send_report(node, peer, out);
+        duties.state_check.on_peer_up(node);
         // The peer's program may have arrived before this node could answer.
         duties.limits.send_capacity(node, peer, out);
     }

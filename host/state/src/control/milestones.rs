@@ -4,7 +4,7 @@
 //! The record is not part of the hash chain. A backup does not have it.
 
 use super::{HEAD, decode_record, encode_record, put_record};
-use outboard_raft::{Entry, Payload};
+use outboard_raft::{Entry, Payload, Position};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::lineage::Milestone;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,17 @@ pub struct Milestones(pub(super) VecDeque<Milestone>);
 impl Milestones {
     /// The last milestone at or before an index, unless it is forgotten.
     pub fn at(&self, index: u64) -> Option<Milestone> {
-        self.0.iter().rfind(|milestone| milestone.index <= index).copied()
+        let count = self.0.partition_point(|milestone| milestone.index <= index);
+        count.checked_sub(1).map(|last| self.0[last])
+    }
+
+    /// Whether the milestones show that their history has another entry in this place. They read the entry
+    /// only if its term does not tell.
+    pub fn contradict<E>(&self, at: Position, read: impl FnOnce() -> Result<Entry, E>) -> Result<bool, E> {
+        let Some(milestone) = self.at(at.index.0) else { return Ok(false) };
+        let is_other_term = milestone.term != at.term.0;
+        let knows_command = milestone.index == at.index.0 || milestone.command.is_none();
+        Ok(is_other_term || knows_command && hash_of_command(&read()?) != milestone.command)
     }
 
     /// Whether this entry is the first command since a term has begun without one.
@@ -32,15 +42,10 @@ impl Milestones {
     }
 
     pub(crate) fn add(&mut self, entry: &Entry) {
-        let command = match &entry.payload {
-            Payload::Command(bytes) => Some(xxh3_64(bytes)),
-            Payload::Noop | Payload::Membership(_) => None,
-        };
-
         if self.0.len() == MILESTONES_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(Milestone { index: entry.index.0, term: entry.term.0, command });
+        self.0.push_back(Milestone { index: entry.index.0, term: entry.term.0, command: hash_of_command(entry) });
     }
 
     pub(super) fn load(view: &dyn View) -> Result<Milestones, StoreError> {
@@ -49,6 +54,13 @@ impl Milestones {
 
     pub(crate) fn save(&self, txn: &mut Transaction) -> Result<(), StoreError> {
         put_record(txn, HEAD, KEY, encode_record(self))
+    }
+}
+
+fn hash_of_command(entry: &Entry) -> Option<u64> {
+    match &entry.payload {
+        Payload::Command(bytes) => Some(xxh3_64(bytes)),
+        Payload::Noop | Payload::Membership(_) => None,
     }
 }
 

@@ -10,10 +10,10 @@ use crate::units;
 use clap::Args;
 use outboard_interchange::encoding::show;
 use outboard_node::backup::archive::{Archive, ArchiveError, Flaw, Logged, flaw_of};
-use outboard_wire::Blob;
 use outboard_wire::audit::Claim;
 use outboard_wire::bulk::LogPoint;
-use outboard_wire::command::{Command, Owner, TimestampedCommand};
+use outboard_wire::command::{Owner, TimestampedCommand};
+use outboard_wire::command_outline::{Outline, TRANSACTION};
 use outboard_wire::invocation::Invocation;
 use outboard_wire::sender::Caller;
 use serde_json::{Value, json};
@@ -178,10 +178,10 @@ impl Row {
     /// Returns `None` if the filter admits nothing of the entry.
     fn of(logged: &Logged, filter: &Filter<'_>) -> Option<Row> {
         let decoded = logged.command().map(TimestampedCommand::decode);
-        let (kind, commands, owner) = match &decoded {
-            Some(Ok(stamped)) => parts(&stamped.command),
-            Some(Err(_)) => ("unknown", &[][..], None),
-            None => ("raft", &[][..], None),
+        let Outline { kind, commands, owner } = match &decoded {
+            Some(Ok(stamped)) => stamped.command.outline(),
+            Some(Err(_)) => Outline { kind: "unknown", commands: &[], owner: None },
+            None => Outline { kind: "raft", commands: &[], owner: None },
         };
         let claim = decoded.iter().flatten().find_map(|stamped| Claim::decode(stamped.claim));
         let decoded = || commands.iter().map(|command| Invocation::decode(command));
@@ -262,54 +262,6 @@ impl Shortened {
             "database": self.database,
         })
     }
-}
-
-const TRANSACTION: &str = "transaction";
-
-/// The kind of an entry, its commands for the engine, and its owner.
-fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Option<&'a Owner>) {
-    let (kind, owner) = match command {
-        Command::Engine(words) => return ("command", std::slice::from_ref(words), None),
-        Command::SessionCommand { arguments, owner, .. } => {
-            return ("command", std::slice::from_ref(arguments), Some(owner));
-        }
-        Command::Transaction { commands, owner, .. } => return (TRANSACTION, commands, Some(owner)),
-        Command::Watch { owner, .. } | Command::WatchIn { owner, .. } | Command::Unwatch { owner, .. } => {
-            ("watcher", Some(owner))
-        }
-        Command::SessionOpen { owner } | Command::SessionClose { owner, .. } => ("session", Some(owner)),
-        Command::EditTimers { owner, .. } => ("timers", Some(owner)),
-        Command::Refusal { owner, .. } => ("refusal", Some(owner)),
-        Command::InitEngine(_)
-        | Command::Upgrade(_)
-        | Command::EngineConvert(_)
-        | Command::EngineChangeEnd { .. }
-        | Command::EngineReturn(_) => ("upgrade", None),
-        Command::EngineStage(_)
-        | Command::EngineReadiness(_)
-        | Command::EngineConvertStep { .. }
-        | Command::EngineChecked { .. }
-        | Command::EngineAllowLoss { .. }
-        | Command::EngineRemove(_) => ("engine", None),
-        Command::Archive(_) => ("archive", None),
-        Command::Audit(_) => ("audit", None),
-        Command::Rebuild(_) => ("rebuild", None),
-        Command::RedisUsers(_) => ("users", None),
-        Command::Limits(_) => ("limits", None),
-        Command::Grant => ("grant", None),
-        Command::Resume => ("resume", None),
-        Command::Delivered { .. } => ("delivered", None),
-        Command::Return { .. } => ("return", None),
-        Command::Queues(_) => ("queues", None),
-        Command::Pause(_) => ("pause", None),
-        Command::Access(_) => ("access", None),
-        Command::FullDisks { .. } | Command::ConsumerReserve { .. } => ("disks", None),
-        Command::FormatLevel(_) => ("format", None),
-        Command::CheckContent { .. } => ("check", None),
-        Command::StepTimeBack { .. } => ("step-back", None),
-        Command::Subscribers { .. } => ("subscribers", None),
-    };
-    (kind, &[], owner)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use super::disks::Disks;
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
 use crate::event::Now;
-use crate::jobs::ApplyJob;
+use crate::jobs::{AppendJob, ApplyJob};
 use crate::settings::CoreSettings;
 use outboard_raft::{Index, NodeId};
 use outboard_state::control::content::HashedSlice;
@@ -57,6 +57,10 @@ pub(crate) struct StateCheck {
     undecided_since: Option<Now>,
     /// The repairs before this run of the node, oldest first. A repair ends a run.
     repairs: Vec<Repair>,
+    /// The last entry of the tables when this run began.
+    applied_at_start: Index,
+    /// The end of the log when a peer last connected. Later entries are certainly those of the cluster.
+    last_at_contact: Index,
 }
 
 /// What the core has to do because this node's state is wrong.
@@ -91,7 +95,13 @@ impl StateCheck {
             isolated: None,
             undecided_since: None,
             repairs: settings.repairs.clone(),
+            applied_at_start: applied.position.index,
+            last_at_contact: Index(0),
         }
+    }
+
+    pub(crate) fn on_peer_up(&mut self, node: &NodeState) {
+        self.last_at_contact = node.raft.last().index;
     }
 
     pub(crate) fn on_applied(&mut self, hashes: &[StateHash]) {
@@ -207,7 +217,12 @@ impl StateCheck {
         let of_content = |found| Difference { equal_at: 0, ..found };
         let assess = |hashes: &StateHashes| hashes.assess(node.raft.id(), node.raft.membership());
         match (assess(&self.hashes), assess(&self.content.hashes)) {
-            (Comparison::Minority(found), _) => return self.on_minority(node, found, Cause::Chain(found.with)),
+            (Comparison::Minority(found), _) => {
+                // An old copy may have had a leader of the same term write other entries in their place.
+                let after = self.applied_at_start.max(Index(found.equal_at));
+                out.push(Action::Log(AppendJob::KeepWrites(after.next()..=self.last_at_contact)));
+                return self.on_minority(node, found, Cause::Chain(found.with));
+            }
             (_, Comparison::Minority(found)) => {
                 return self.on_minority(node, of_content(found), Cause::Content(found.with));
             }

@@ -15,8 +15,10 @@ use outboard_wire::lineage::Sightings;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::standby::Rejoining;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// The size of a log that no test reaches, in bytes.
 pub(crate) const LONG_LOG_BYTES: u64 = 1 << 20;
@@ -60,13 +62,21 @@ pub(crate) struct GrowingCluster {
     /// Whether the tables become durable at every tick, or only when their node asks for that.
     pub(crate) persists_always: bool,
     /// Logs are compacted when they exceed this size, in bytes.
-    log_keep_bytes: u64,
+    pub(crate) log_keep_bytes: u64,
     /// Nodes that have led since they last returned from a copy.
     pub(crate) have_led: BTreeSet<u64>,
     /// Nodes that have given up their data, in this order.
     pub(crate) rejoined: Vec<(u64, Rejoining)>,
     /// Nodes that have stopped because another history prevails.
     pub(crate) fenced: BTreeSet<u64>,
+    /// Nodes that may find their state wrong. No other one does.
+    pub(crate) may_diverge: BTreeSet<u64>,
+    /// Nodes that have given up their tables for that reason.
+    pub(crate) diverged: BTreeSet<u64>,
+    /// Whether a node restarts between the installation of a snapshot and the reset of its log.
+    pub(crate) restarts_after_snapshot: bool,
+    /// Has a folder for the real files of each node.
+    folder: TempDir,
 }
 
 impl GrowingCluster {
@@ -93,6 +103,10 @@ impl GrowingCluster {
             have_led: BTreeSet::new(),
             rejoined: Vec::new(),
             fenced: BTreeSet::new(),
+            may_diverge: BTreeSet::new(),
+            diverged: BTreeSet::new(),
+            restarts_after_snapshot: false,
+            folder: tempfile::tempdir().expect("a directory"),
         };
         cluster.start(1);
         cluster.set(1, "first", "1");
@@ -112,6 +126,7 @@ impl GrowingCluster {
         Settings {
             begun,
             sightings: self.disks[&id].sightings.clone(),
+            dir: Some(self.folder.path().join(id.to_string())),
             diverged: lacks_tables,
             call_wait: if begun { CALL_WAIT } else { Duration::ZERO },
             log_keep_bytes: self.log_keep_bytes,
@@ -164,6 +179,13 @@ impl GrowingCluster {
             Payload::Command(command) => command.windows(bytes.len()).any(|part| part == bytes),
             Payload::Noop | Payload::Membership(_) => false,
         })
+    }
+
+    /// Whether a node has saved a write with this word when its log gave it up.
+    pub(crate) fn has_saved(&self, id: u64, word: &str) -> bool {
+        let files = fs::read_dir(self.folder.path().join(format!("{id}/replaced"))).into_iter().flatten();
+        let mut texts = files.map(|file| fs::read_to_string(file.expect("readable").path()).expect("readable"));
+        texts.any(|text| text.contains(&format!(r#"{{"utf8":"{word}"}}"#)))
     }
 
     /// Returns a copy of the disks of a node.
@@ -301,7 +323,13 @@ impl GrowingCluster {
         if node.raft().role() == RoleKind::Leader {
             self.have_led.insert(id);
         }
-        assert_eq!(output.diverged, None, "n{id} discards its tables");
+        if let Some(found) = output.diverged {
+            assert!(self.may_diverge.contains(&id), "n{id} discards its tables: {found:?}");
+            node.log_begin().and_then(|()| node.log_end()).expect("nothing fails");
+            self.diverged.insert(id);
+            self.start_without_tables(id);
+            return true;
+        }
         if let Some(sightings) = output.sightings {
             self.disks.entry(id).and_modify(|disks| disks.sightings = sightings);
         }
@@ -319,6 +347,10 @@ impl GrowingCluster {
         }
         if node.has_table_work() {
             node.tables_step().expect("nothing fails");
+        }
+        if self.restarts_after_snapshot && node.running().0.index > node.raft().last().index {
+            self.start(id);
+            return true;
         }
         node.queries_step(now).expect("nothing fails");
         for engine in &output.engines {
@@ -363,12 +395,15 @@ impl GrowingCluster {
         let log = Box::new(self.disks[&id].log.clone());
         let now = Now { wall_ms: self.now().wall_ms + self.wall_ahead_ms, ..self.now() };
         SteppedNode::give_up_log(&self.settings(id), log, &order, now).expect("sound disks");
+        self.rejoined.push((id, order));
+        self.start_without_tables(id);
+    }
+
+    fn start_without_tables(&mut self, id: u64) {
         self.disks.entry(id).and_modify(|disks| {
             disks.tables = Arc::new(SimStore::new(None));
             disks.lacks_tables = true;
         });
-
-        self.rejoined.push((id, order));
         self.start(id);
     }
 

@@ -1,5 +1,5 @@
 //! Generated histories in which an old copy and the voters that lack a write are a majority. The write is
-//! never overwritten, and they elect no leader if any running node has a reason to doubt the copy.
+//! never destroyed, and they elect no leader if any running node has a reason to doubt the copy.
 
 use crate::stepped::growing::GrowingCluster;
 use crate::stepped::harness::{ok, reply};
@@ -7,6 +7,7 @@ use outboard_raft::NodeId;
 use outboard_sim::random::Random;
 use outboard_wire::access::{MemberChange, NodeRole};
 use outboard_wire::peer::PeerMessage;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Long enough for every wait after a start, and for several elections.
@@ -123,6 +124,78 @@ fn return_unnoticed(seed: u64) {
     }
 }
 
+/// What has become of the write on a node that had it.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+enum Fate {
+    InLog,
+    SavedBeforeEntries,
+    SavedBeforeSnapshot,
+    SavedAtStart,
+    SavedBeforeRepair,
+}
+
+/// The holders have the write only in their logs, so not even they know better than the copy.
+fn return_unnoticed_by_all(seed: u64) -> Vec<Fate> {
+    let random = &mut Random::new(seed);
+    let mut outage = Outage::new(random, false, 0..1);
+    let replacement = *random.pick(&[Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedAtStart]);
+    let compacts = replacement != Fate::SavedBeforeEntries;
+    if compacts {
+        outage.cluster.log_keep_bytes = 0;
+        outage.laggards.iter().for_each(|id| outage.cluster.stop(*id));
+    }
+    outage.start_copy_and_laggards();
+
+    let Outage { mut cluster, copy, holders, .. } = outage;
+    for _ in 0..=random.below(2) {
+        cluster.stop(copy);
+        cluster.start(copy);
+        (0..=random.below(5)).for_each(|_| cluster.set(copy, "stray", "1"));
+    }
+    if compacts {
+        cluster.persists_always = true;
+        (0..8).for_each(|_| cluster.set(copy, "long", &"x".repeat(2_000)));
+        cluster.pass_ticks(REPORT_TICKS);
+    }
+
+    cluster.restarts_after_snapshot = replacement == Fate::SavedAtStart;
+    cluster.may_diverge.extend(&holders);
+    holders.iter().for_each(|id| cluster.start(*id));
+    cluster.pass_ticks(ELECTION_TICKS);
+    let fate = |id| {
+        if cluster.log_has(id, b"later") {
+            return Fate::InLog;
+        }
+        assert!(cluster.has_saved(id, "later"), "seed {seed}: n{id} has destroyed the write");
+        if cluster.diverged.contains(&id) { Fate::SavedBeforeRepair } else { replacement }
+    };
+    holders.into_iter().map(fate).collect()
+}
+
+#[test]
+fn a_voter_saves_the_writes_that_it_gives_up_for_those_of_an_unnoticed_copy() {
+    let fates: BTreeSet<Fate> = (0..24).flat_map(return_unnoticed_by_all).collect();
+    let saved = [Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedAtStart, Fate::SavedBeforeRepair];
+    assert!(fates.is_superset(&saved.into()), "{fates:?}");
+}
+
+#[test]
+fn a_voter_that_has_only_lagged_saves_nothing_before_a_snapshot() {
+    let mut cluster = GrowingCluster::keeping(0);
+    cluster.grow(2, NodeRole::Voter);
+    cluster.persists_always = false;
+    cluster.set(1, "committed", "1");
+    cluster.kill(1);
+
+    cluster.persists_always = true;
+    (0..8).for_each(|_| cluster.set(2, "long", &"x".repeat(2_000)));
+    cluster.pass_ticks(REPORT_TICKS);
+    cluster.start(1);
+    assert!(cluster.log_has(1, b"committed"));
+    cluster.until_equal_states();
+    assert!(!cluster.log_has(1, b"committed") && !cluster.has_saved(1, "committed"));
+}
+
 #[test]
 fn a_copy_that_a_voter_has_seen_with_more_waits_for_the_voters_that_are_down() {
     (0..8).for_each(return_before_the_holders);
@@ -145,6 +218,7 @@ fn slow_no_write_is_overwritten_with_many_seeds() {
         return_before_the_holders(seed);
         return_with_a_holder(seed);
         return_unnoticed(seed);
+        return_unnoticed_by_all(seed + 12);
     }
 }
 

@@ -1,0 +1,91 @@
+use super::*;
+use outboard_raft::{HardState, Term};
+use outboard_wal::{LockedLog, MemDisk};
+use outboard_wire::FORMAT_LEVEL;
+use outboard_wire::command::{Command, Owner};
+use outboard_wire::context::Context;
+use outboard_wire::sender::Sender;
+use std::time::{Duration, SystemTime};
+
+const FIXTURE: &str = include_str!("../../../../../tests/fixtures/level-9-replaced.jsonl");
+
+fn words<'a>(words: &[&'a [u8]]) -> Vec<Blob<'a>> {
+    words.iter().copied().map(Blob).collect()
+}
+
+/// A log with these commands in term 1, from index 1 on.
+fn log(commands: Vec<Command<'_>>) -> Wal {
+    let locked = LockedLog::open(Box::new(MemDisk::new()), 7, Default::default()).expect("free");
+    let (mut wal, _) = locked.recover().expect("sound");
+    for (index, command) in (1..).zip(commands) {
+        let time_ms = 1_800_000_000_000 + index;
+        let stamped =
+            TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] };
+        let payload = Payload::Command(stamped.to_payload(FORMAT_LEVEL));
+        let state = HardState { term: Term(2), vote: None };
+        wal.append(Some(&state), &[Entry { index: Index(index), term: Term(1), payload }]).expect("memory");
+    }
+    wal
+}
+
+fn entry(index: u64, term: u64) -> Entry {
+    Entry { index: Index(index), term: Term(term), payload: Payload::Noop }
+}
+
+fn names(dir: &Path) -> Vec<String> {
+    let files = fs::read_dir(dir.join(FOLDER)).into_iter().flatten();
+    let mut names = Vec::from_iter(files.map(|file| file.expect("readable").file_name().display().to_string()));
+    names.sort();
+    names
+}
+
+#[test]
+fn the_replaced_writes_are_saved_whole_and_nothing_else_is() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let replaced = ReplacedWrites::in_dir(Some(dir.path()));
+    let context = Context { database: 3, ..Context::default() }.word(Sender::default());
+    let commands = vec![words(&[&context, b"LPUSH", b"jobs", b"\xff\x00"]), words(&[b"INCR", b""])];
+    let mut wal = log(vec![
+        Command::Engine(words(&[b"SET", b"stays", b"1"])),
+        Command::Engine(words(&[b"SET", "Žluť".as_bytes(), b"two\n\"lines\""])),
+        Command::Transaction { commands, watcher: None, id: None, owner: Owner::Node(1) },
+        Command::SessionOpen { owner: Owner::Node(1) },
+    ]);
+
+    for entries in [&[][..], &[entry(5, 2)], &[entry(4, 2)], &[entry(3, 1), entry(4, 2)]] {
+        assert_eq!(replaced.before_append(&mut wal, entries).expect("writable"), None);
+    }
+    assert!(!dir.path().join(FOLDER).exists());
+
+    let text = replaced.before_append(&mut wal, &[entry(2, 2)]).expect("writable").expect("there are writes");
+    assert_eq!(names(dir.path()), ["2-4-1.jsonl"]);
+    assert!(text.contains("(2)") && text.contains("replaced/2-4-1.jsonl"), "{text}");
+    assert_eq!(fs::read_to_string(dir.path().join("replaced/2-4-1.jsonl")).expect("written"), FIXTURE);
+}
+
+#[test]
+fn a_file_that_cannot_be_written_is_an_error_with_its_name() {
+    let dir = tempfile::tempdir().expect("a directory");
+    fs::write(dir.path().join(FOLDER), "").expect("writable");
+    let mut wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
+    let error = ReplacedWrites::in_dir(Some(dir.path())).before_append(&mut wal, &[entry(1, 2)]).expect_err("a file");
+    assert!(error.to_string().contains("replaced/1-1-1.jsonl"), "{error}");
+}
+
+#[test]
+fn a_file_stays_until_enough_later_ones_exist() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = dir.path().join(FOLDER);
+    fs::create_dir(&folder).expect("writable");
+    // The clock has stepped back since.
+    let later = |seconds: u64| SystemTime::now() + Duration::from_secs(1_000 + seconds);
+    let half = LATER_BYTES_MAX / 2;
+    for (seconds, (name, bytes)) in (0..).zip([("notes", 1), ("a.jsonl", 1), ("b.jsonl", half), ("c.jsonl", half)]) {
+        let file = File::create(folder.join(name)).expect("writable");
+        file.set_len(bytes).and_then(|()| file.set_modified(later(seconds))).expect("writable");
+    }
+
+    let mut wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
+    ReplacedWrites::in_dir(Some(dir.path())).keep(&mut wal, Index(0)..=Index(9)).expect("writable");
+    assert_eq!(names(dir.path()), ["1-1-1.jsonl", "b.jsonl", "c.jsonl", "notes"]);
+}
