@@ -190,26 +190,26 @@ fn a_write_that_an_unnoticed_copy_lacks_is_saved_before_it_is_replaced() {
     let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
     cluster.run(["put", "early", "kept"]).ok();
     cluster.settled();
-    (1..=3).for_each(|n| cluster.kill(n));
+    cluster.kill_all();
     let [copy, tables] = ["copy", "tables"].map(|name| cluster.folder().join(name));
     copy_folder(cluster.dir(1), &copy);
     copy_folder(&cluster.dir(2).join("tables"), &tables);
 
-    (1..=2).for_each(|n| cluster.start_node(n));
-    cluster.run(["put", "job", "only on n2", "--timeout", "60s"]).ok();
+    // With the same term on both sides, the nodes might notice the fork, and n2 would keep its log.
+    for value in ["in an earlier term", "in another one", "only on n2"] {
+        cluster.kill_all();
+        (1..=2).for_each(|n| cluster.start_node(n));
+        cluster.run(["put", "job", value, "--timeout", "60s"]).ok();
+    }
     cluster.kill(2);
     roll_back(&mut cluster, &copy);
     fs::remove_dir_all(cluster.dir(2).join("tables")).expect("the directory exists");
     copy_folder(&tables, &cluster.dir(2).join("tables"));
 
-    // The first election repeats the term of the write, and the later ones leave it behind.
-    for _ in 0..3 {
-        [1, 3].into_iter().for_each(|n| cluster.start_node(n));
-        cluster.run(["put", "stray", "written", "--timeout", "60s"]).ok();
-        [1, 3].into_iter().for_each(|n| cluster.kill(n));
-    }
     [1, 3].into_iter().for_each(|n| cluster.start_node(n));
-    cluster.run(["put", "stray", "again", "--timeout", "60s"]).ok();
+    cluster.run(["put", "stray", "written", "--timeout", "60s"]).ok();
+    let mut client = cluster.redis_client(1);
+    (0..100).for_each(|_| assert_eq!(client.call(["SET", "stray", "again"]), Reply::ok()));
     cluster.start_node(2);
 
     let has_write = |path: &PathBuf| fs::read_to_string(path).is_ok_and(|text| text.contains("only on n2"));

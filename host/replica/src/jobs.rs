@@ -32,7 +32,7 @@ pub enum AppendJob {
         /// When the loss was noticed, in milliseconds since 1970.
         at_ms: u64,
     },
-    /// Save the writes among these entries outside the log, because the cluster may have others in their place.
+    /// Save the writes among these entries outside the log, and report `Event::WritesKept`.
     KeepWrites(RangeInclusive<Index>),
     /// Check this segment, which may be damaged.
     CheckSegment(u32),

@@ -33,6 +33,8 @@ const EXTENSION: &str = "jsonl";
 const LATER_BYTES_MAX: u64 = 64 << 20;
 /// The least that a file counts for, in bytes. It limits the number of files.
 const FILE_BYTES_MIN: u64 = 64 << 10;
+/// The most that it counts for, so that a single large file does not displace all others.
+const FILE_BYTES_MAX: u64 = LATER_BYTES_MAX / 4;
 /// How much of the log is in memory at a time, in bytes. A single entry may be larger.
 const READ_BYTES: usize = 1 << 20;
 
@@ -101,8 +103,21 @@ fn write(wal: &mut Wal, entries: RangeInclusive<Index>, fresh: &Path, path: &Pat
     };
 
     let (mut file, mut count, (mut next, last)) = (None, 0, entries.into_inner());
+    let mut is_damaged = false;
     while next <= last {
-        for entry in wal.read(next, last, READ_BYTES)? {
+        let entries = match wal.read(next, if is_damaged { next } else { last }, READ_BYTES) {
+            Err(error @ WalError::Corrupt { .. }) => {
+                // The rest is read entry by entry, and only the damaged ones are left out.
+                if std::mem::replace(&mut is_damaged, true) {
+                    next = next.next();
+                } else {
+                    tracing::error!(%error, "cannot save all writes that the log gives up");
+                }
+                continue;
+            }
+            read => read?,
+        };
+        for entry in entries {
             next = entry.index.next();
             let Payload::Command(bytes) = &entry.payload else { continue };
             let Ok(stamped) = TimestampedCommand::decode(bytes) else { continue };
@@ -140,9 +155,10 @@ fn prune(folder: &Path, newest: &Path) -> io::Result<()> {
     let mut later_bytes = 0;
     for (.., bytes, path) in files.iter().rev() {
         if later_bytes >= LATER_BYTES_MAX {
+            tracing::info!(file = %path.display(), "deleting old replaced writes");
             remove_leftover(path);
         }
-        later_bytes += FILE_BYTES_MIN.max(*bytes);
+        later_bytes += (*bytes).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX);
     }
     Ok(())
 }
@@ -184,8 +200,15 @@ impl<'a> Line<'a> {
 
 impl<'a> Call<'a> {
     fn of(command: Invocation<'a, Blob<'a>>) -> Call<'a> {
-        let word = |word: &Blob<'a>| str::from_utf8(word.0).map_or(Word::Base64(word.0), Word::Utf8);
-        Call { database: command.context().database, words: command.words.iter().map(word).collect() }
+        Call { database: command.context().database, words: command.words.iter().map(Word::of).collect() }
+    }
+}
+
+impl<'a> Word<'a> {
+    fn of(word: &Blob<'a>) -> Word<'a> {
+        // JSON needs six bytes for each of these.
+        let is_binary = word.0.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace());
+        str::from_utf8(word.0).ok().filter(|_| !is_binary).map_or(Word::Base64(word.0), Word::Utf8)
     }
 }
 

@@ -108,7 +108,10 @@ impl AppendWorker {
                 Ok(())
             }
             AppendJob::KeepWrites(entries) => {
-                self.replaced.keep(&mut self.wal, entries).map(|kept| self.announce(kept))
+                let kept = self.replaced.keep(&mut self.wal, entries)?;
+                self.announce(kept);
+                self.loop_sender.event(Event::WritesKept);
+                Ok(())
             }
             AppendJob::CheckSegment(segment) => self.check(segment).map(drop),
             AppendJob::BeforeInstall(meta) => {
@@ -333,8 +336,9 @@ mod tests {
         let locked = LockedLog::open(Box::new(disk.clone()), 7, options).expect("free");
         let (wal, _) = locked.recover().expect("sound");
         let (loop_sender, mut messages) = tokio::sync::mpsc::unbounded_channel();
+        let (replaced, transport) = (ReplacedWrites::in_dir(None), Arc::new(Nowhere));
         let mut worker =
-            AppendWorker::new(wal, Durability::Sync, Arc::new(Nowhere), LoopSender(loop_sender), Arc::default());
+            AppendWorker::new(wal, replaced, Durability::Sync, transport, LoopSender(loop_sender), Arc::default());
         (1..=30).try_for_each(|number| worker.on_job(batch(number))).and_then(|()| worker.flush()).expect("written");
         // This is in the first entry: after the headers of the segment, of two batches, and of its
         // own batch.

@@ -174,6 +174,7 @@ impl Core {
                 out.extend(duties.log.on_damaged(what, upto).then_some(Action::PersistTables));
                 upkeep::compact_log(node, duties, out);
             }
+            Event::WritesKept => duties.state_check.on_writes_kept(),
             Event::TablesDamaged(what) => {
                 shutdown::remedy(server, handlers, duties.state_check.on_tables_damaged(&server.node, what), out)
             }
@@ -396,7 +397,7 @@ impl Core {
             upkeep::on_pulse(server, handlers, duties, out);
             self.send_readiness(out);
         }
-        let remedy = self.duties.state_check.maybe_discard_state(&self.server.node);
+        let remedy = self.duties.state_check.maybe_discard_state(&self.server.node, out);
         shutdown::remedy(&mut self.server, &mut self.handlers, remedy, out);
     }
 

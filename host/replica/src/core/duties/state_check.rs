@@ -57,10 +57,17 @@ pub(crate) struct StateCheck {
     undecided_since: Option<Now>,
     /// The repairs before this run of the node, oldest first. A repair ends a run.
     repairs: Vec<Repair>,
-    /// The last entry of the tables when this run began.
-    applied_at_start: Index,
     /// The end of the log when a peer last connected. Later entries are certainly those of the cluster.
     last_at_contact: Index,
+    rescue: Rescue,
+}
+
+/// How far a diverged node is with saving the writes that the cluster may lack.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Rescue {
+    NotBegun,
+    Running,
+    Done,
 }
 
 /// What the core has to do because this node's state is wrong.
@@ -95,8 +102,8 @@ impl StateCheck {
             isolated: None,
             undecided_since: None,
             repairs: settings.repairs.clone(),
-            applied_at_start: applied.position.index,
             last_at_contact: Index(0),
+            rescue: Rescue::NotBegun,
         }
     }
 
@@ -217,12 +224,7 @@ impl StateCheck {
         let of_content = |found| Difference { equal_at: 0, ..found };
         let assess = |hashes: &StateHashes| hashes.assess(node.raft.id(), node.raft.membership());
         match (assess(&self.hashes), assess(&self.content.hashes)) {
-            (Comparison::Minority(found), _) => {
-                // An old copy may have had a leader of the same term write other entries in their place.
-                let after = self.applied_at_start.max(Index(found.equal_at));
-                out.push(Action::Log(AppendJob::KeepWrites(after.next()..=self.last_at_contact)));
-                return self.on_minority(node, found, Cause::Chain(found.with));
-            }
+            (Comparison::Minority(found), _) => return self.on_minority(node, found, Cause::Chain(found.with)),
             (_, Comparison::Minority(found)) => {
                 return self.on_minority(node, of_content(found), Cause::Content(found.with));
             }
@@ -309,7 +311,7 @@ impl StateCheck {
     /// Decides when an isolated node ends: once another node leads and the first entry that differs
     /// is found, or after `ISOLATION_US`. A node that the operator stops must not restart.
     #[must_use]
-    pub(crate) fn maybe_discard_state(&mut self, node: &NodeState) -> Option<Remedy> {
+    pub(crate) fn maybe_discard_state(&mut self, node: &NodeState, out: &mut Vec<Action>) -> Option<Remedy> {
         let (since, cause) = self.isolated.clone()?;
         let is_late = node.now.mono_us - since.mono_us >= ISOLATION_US;
         if node.is_leader() || node.lifecycle.is_stopping() || node.raft.leader().is_none() && !is_late {
@@ -326,6 +328,9 @@ impl StateCheck {
                 if let Some(found) = found {
                     self.divergence = Some(describe(node, found, DivergenceStage::Isolated));
                 }
+                if !self.has_rescued_writes(out) {
+                    return None;
+                }
                 (with, "hash chain")
             }
         };
@@ -339,6 +344,22 @@ impl StateCheck {
             "this node has diverged from the majority: discarding the tables and fetching a snapshot"
         );
         Some(Remedy::End(StopReason::Diverged(found)))
+    }
+
+    /// The states may differ because the logs do: with the vote of an old copy, a leader may have written
+    /// other entries in the same term. The repair empties the log, so it waits until they are saved.
+    fn has_rescued_writes(&mut self, out: &mut Vec<Action>) -> bool {
+        let equal_at = self.divergence.as_ref().map_or(0, |found| found.equal_at);
+        let entries = Index(equal_at).next()..=self.last_at_contact;
+        if self.rescue == Rescue::NotBegun && !entries.is_empty() {
+            self.rescue = Rescue::Running;
+            out.push(Action::Log(AppendJob::KeepWrites(entries)));
+        }
+        self.rescue != Rescue::Running
+    }
+
+    pub(crate) fn on_writes_kept(&mut self) {
+        self.rescue = Rescue::Done;
     }
 
     /// Whether to keep entries that could be dropped, because no state has a majority. A node that

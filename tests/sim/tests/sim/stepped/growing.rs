@@ -325,7 +325,6 @@ impl GrowingCluster {
         }
         if let Some(found) = output.diverged {
             assert!(self.may_diverge.contains(&id), "n{id} discards its tables: {found:?}");
-            node.log_begin().and_then(|()| node.log_end()).expect("nothing fails");
             self.diverged.insert(id);
             self.start_without_tables(id);
             return true;
