@@ -184,7 +184,7 @@ fn an_operator_can_give_up_the_writes_that_a_copy_and_a_lagging_voter_lack() {
     assert!(cluster.records_of(1).keys().eq(["again", "seen"]));
 }
 
-/// The tables of n2 are from before the write, as they are if it is killed right after that.
+/// The tables and the sightings of n2 are from before the write, as they are if it is killed right after that.
 #[test]
 fn a_write_that_an_unnoticed_copy_lacks_is_saved_before_it_is_replaced() {
     let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
@@ -205,6 +205,7 @@ fn a_write_that_an_unnoticed_copy_lacks_is_saved_before_it_is_replaced() {
     roll_back(&mut cluster, &copy);
     fs::remove_dir_all(cluster.dir(2).join("tables")).expect("the directory exists");
     copy_folder(&tables, &cluster.dir(2).join("tables"));
+    fs::write(cluster.dir(2).join("sightings"), "").expect("writable");
 
     [1, 3].into_iter().for_each(|n| cluster.start_node(n));
     cluster.run(["put", "stray", "written", "--timeout", "60s"]).ok();

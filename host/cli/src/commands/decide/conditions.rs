@@ -113,7 +113,11 @@ pub(crate) fn waiting_copies(status: &ClusterStatus, conditions: &[Condition]) -
     let copies = conditions.iter().filter(|condition| condition.is_old_copy);
     let names: Vec<String> = copies.map(|condition| name_of(status, condition.node)).collect();
     (!names.is_empty()).then(|| {
-        format!("the data of {} is an old copy; start all voters, since any may have the last writes", names.join(", "))
+        format!(
+            "the data of {} is an old copy; start all voters, since any may have the last writes; if that brings no \
+             leader, run `outboard recover plan` on the side that you keep",
+            names.join(", ")
+        )
     })
 }
 
