@@ -102,9 +102,9 @@ const ONLY: &[(&str, &str, &str)] = &[
     (
         "host",
         "Invocation::decode, Context::split, Context::is_word, attach_from(, }.attach(, context.attach(",
-        "cli/src/commands/backup/log.rs, node/src/data_dir/repairs.rs, node/src/workers/slow_runs.rs, \
-         replica/src/core/handlers/reads.rs, replica/src/pending/write.rs, state/src/state_machine/audit.rs, \
-         state/src/state_machine/commands.rs, wire/",
+        "cli/src/commands/backup/log.rs, node/src/data_dir/repairs.rs, node/src/data_dir/replaced_writes.rs, \
+         node/src/workers/slow_runs.rs, replica/src/core/handlers/reads.rs, replica/src/pending/write.rs, \
+         state/src/state_machine/audit.rs, state/src/state_machine/commands.rs, wire/",
     ),
     ("host", "_LEVEL: u8", "wire/src/command.rs, wire/src/level.rs"),
     ("host/state/src/state_machine", "StateMachine", "mod.rs"),
