@@ -114,6 +114,10 @@ impl Simulation<'_> {
             let allow = AdminRequest::EngineAllowLoss { change: progress.change, is_rollback: false, tables };
             self.send_admin(allow, Purpose::Operator);
         }
+        // A conversion from the end of the faults would keep the engine with queues out for ever.
+        if self.heal.is_some() && matches!(response, Response::UpgradeRefused(why) if why.contains("is in progress")) {
+            self.roll_back();
+        }
         let rolls_back = upgraded && self.plan.faulty_conversions;
         if self.heal.is_none() && (rolls_back || !upgraded && !names_a_loss(response)) {
             let (low, high) = PAUSE_US;
@@ -124,12 +128,13 @@ impl Simulation<'_> {
 
     pub(crate) fn on_rollback(&mut self) -> Checked {
         if self.heal.is_none() && self.fault_random(Fault::Upgrade).percent(60) {
-            self.send_admin(
-                AdminRequest::EngineChangeEnd { keeps_new: false, reason: String::new() },
-                Purpose::Rollback,
-            );
+            self.roll_back();
         }
         Ok(())
+    }
+
+    fn roll_back(&mut self) {
+        self.send_admin(AdminRequest::EngineChangeEnd { keeps_new: false, reason: String::new() }, Purpose::Rollback);
     }
 
     pub(crate) fn on_rollback_response(&mut self, response: &Response) {

@@ -139,7 +139,7 @@ pub(super) fn answer_offer(
     out: &mut Vec<Action>,
 ) {
     let Offer { from, term, .. } = offer;
-    let must_wait = duties.state_check.is_isolated() || !duties.lineage.trusts(&server.node, from);
+    let must_wait = duties.state_check.is_isolated() || !duties.lineage.may_follow(&server.node, from);
     let answer = duties.snapshots.on_offer(&server.node, offer, must_wait);
     if answer == OfferAnswer::NotNeeded {
         // Raft answers a snapshot without news with the end of its committed log.

@@ -156,13 +156,29 @@ impl Lineage {
     /// Returns whether a wait before an election ends with this tick.
     pub(crate) fn on_tick(&mut self, node: &NodeState, is_pulse: bool, out: &mut Vec<Action>) -> bool {
         self.evidence.on_tick(node, is_pulse, out);
+        self.compare_again(node, out);
         self.doubt.on_tick(node)
+    }
+
+    /// A node without a history fits every other one, until it has got one.
+    fn compare_again(&mut self, node: &NodeState, out: &mut Vec<Action>) {
+        let is_news = |peer: &Peer| {
+            peer.comparison == Comparison::Compatible && compare(node, &peer.report) == Comparison::Forked
+        };
+        let forked: Vec<NodeId> = self.peers.iter().filter(|(_, peer)| is_news(peer)).map(|(id, _)| *id).collect();
+        for id in forked {
+            self.peers.entry(id).and_modify(|peer| peer.comparison = Comparison::Forked);
+            log_fork(node, id);
+            self.send_report(node, id, out);
+        }
     }
 
     /// Whether this node processes a message of a peer.
     #[inline]
     pub(crate) fn admits(&self, node: &NodeState, from: NodeId, message: &PeerMessage) -> bool {
-        if matches!(message, PeerMessage::Raft(envelope) if !self.doubt.admits(envelope)) {
+        if let PeerMessage::Raft(envelope) = message
+            && (!self.doubt.admits(envelope) || claims_leadership(&envelope.message) && !self.may_follow(node, from))
+        {
             return false;
         }
         // The hashes of an old copy must not make this node discard its tables.
@@ -172,9 +188,15 @@ impl Lineage {
         matches!(message, PeerMessage::Lineage(_) | PeerMessage::Program(_)) || !self.has_forked_from(from)
     }
 
-    /// Whether a peer may change the log or the tables of this node.
+    /// Whether a peer may change the log or the tables of this node. A leader beside the only voter has
+    /// another history, whatever its last report has said.
     #[inline]
-    pub(crate) fn trusts(&self, node: &NodeState, peer: NodeId) -> bool {
+    pub(crate) fn may_follow(&self, node: &NodeState, peer: NodeId) -> bool {
+        !self.may_have_led_alone(node) && self.trusts(node, peer)
+    }
+
+    #[inline]
+    fn trusts(&self, node: &NodeState, peer: NodeId) -> bool {
         let is_starting_over = self.ahead.is_some() && self.may_have_led_alone(node);
         !is_starting_over && self.heard(peer).map_or_else(|| !node.control.has(Feature::Lineage), Peer::is_compatible)
     }
@@ -226,8 +248,7 @@ impl Lineage {
         let is_forked = comparison == Comparison::Forked;
         let is_news = before.is_none_or(|it| it == Comparison::Unheard || (it == Comparison::Forked) != is_forked);
         if is_news && is_forked {
-            let peer = node.name_of(from);
-            tracing::error!(%peer, "a peer has committed other entries than this node; see `outboard explain OB6006`");
+            log_fork(node, from);
         }
         if is_asked || is_news {
             self.send_report(node, from, out);
@@ -307,6 +328,19 @@ impl Lineage {
         });
         Some(StopReason::Ordered { order, actor: None })
     }
+}
+
+fn log_fork(node: &NodeState, peer: NodeId) {
+    let peer = node.name_of(peer);
+    tracing::error!(%peer, "a peer has committed other entries than this node; see `outboard explain OB6006`");
+}
+
+#[inline]
+fn claims_leadership(message: &Message) -> bool {
+    matches!(
+        message,
+        Message::Vote { .. } | Message::Append { .. } | Message::Heartbeat { .. } | Message::Commit { .. }
+    )
 }
 
 fn compare(node: &NodeState, report: &LineageReport) -> Comparison {

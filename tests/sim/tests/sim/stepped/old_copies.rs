@@ -306,6 +306,31 @@ fn a_new_node_keeps_its_state_although_it_differs_from_that_of_a_copy() {
     assert_n1_rejoins(&mut cluster);
 }
 
+/// The two have compared their histories while the new node had none, and it leads before the next report.
+#[test]
+fn a_copy_takes_nothing_from_a_new_node_that_has_become_the_leader_since_they_met() {
+    let (mut cluster, copy) = grown_to(3);
+    lead_alone(&mut cluster, copy, 2);
+    cluster.set(2, "meanwhile", "1");
+    let new = cluster.enrol(2, NodeRole::Voter);
+    cluster.loses = |message| matches!(message, PeerMessage::Raft(it) if it.to == NodeId(4));
+    cluster.bridge = Some(new);
+    cluster.start(new);
+    cluster.pass_ticks(2);
+
+    cluster.loses = |message| matches!(message, PeerMessage::Lineage(_));
+    cluster.until("four voters", |cluster| cluster.node(new).voters().len() == 4);
+    let leader = cluster.node(new).raft().leader().expect("it follows").0;
+    let term = cluster.node(1).raft().term();
+    cluster.transfer(leader, new);
+    cluster.pass_ticks(10);
+    assert_eq!((cluster.node(1).raft().role(), cluster.node(1).raft().term()), (RoleKind::Leader, term));
+
+    cluster.loses = |_| false;
+    cluster.cut_off.clear();
+    assert_n1_rejoins(&mut cluster);
+}
+
 /// A leader ignores a loss with a lower number than the last one, and the copy does not know that number.
 #[test]
 fn a_copy_rejoins_although_its_node_has_lost_its_data_before_with_a_clock_that_was_ahead() {
