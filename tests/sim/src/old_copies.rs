@@ -226,7 +226,8 @@ impl Simulation<'_> {
     pub(crate) fn follow_old_copy(&mut self) {
         let Some(returned) = &self.old_copies.returned else { return };
         let node = &self.nodes[returned.node];
-        let is_whole = returned.stray.is_none() && node.live.is_some() && !node.is_suspended();
+        let votes = node.live.as_ref().is_some_and(|live| !live.is_proven_copy());
+        let is_whole = returned.stray.is_none() && votes && !node.is_suspended();
         if node.is_removed || is_whole && node.durable_log.last.up_to_date_with(returned.promised) {
             self.trace.line(self.now, || format!("{} is no longer an old copy", node.id));
             self.figures.copies_caught_up += u64::from(!node.is_removed);

@@ -175,6 +175,12 @@ fn an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster(tier: T
 }
 both_tiers!(an_old_copy_never_acknowledges_a_write_while_it_can_reach_the_cluster);
 
+/// In this schedule, a new node has the cluster's log, but has not applied it when it notices the fork.
+#[test]
+fn a_new_node_does_not_give_way_to_an_old_copy_while_it_catches_up() {
+    assert_all_hold(campaign(2282..2283, 1, Plan::with_old_copies));
+}
+
 #[test]
 fn an_old_copy_that_does_not_wait_for_calls_is_a_second_cluster() {
     let outcome = campaign(3..40, 1, |seed| Plan::with_mutation(seed, Mutation::CallsNotAwaited));

@@ -292,7 +292,10 @@ impl Lineage {
         let logs = heard.filter_map(|(id, peer)| Some((*id, peer.report.log.as_ref()?, peer.arrived_us)));
         self.doubt.judge(node, witness, logs);
 
-        let changes = node.control.directory.changes();
+        // A node that catches up has more changes in its log than it has applied.
+        let is_within = |peer: &&Peer| peer.is_compatible() && !lacks(node, peer.report.applied.into());
+        let reported = self.peers.values().filter(is_within).map(|peer| peer.report.member_changes);
+        let changes = reported.fold(node.control.directory.changes(), u64::max);
         let knows_better = |(_, peer): &(&NodeId, &Peer)| {
             peer.report.member_changes >= changes && (peer.has_forked() || lacks(node, peer.report.applied.into()))
         };
