@@ -6,7 +6,7 @@ use crate::disks::noise;
 use crate::redis::acl::{boss, create_boss, log_in, ok};
 use crate::redis::engine::run;
 use crate::space::bytes_in;
-use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for, write_file};
+use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, utf8, wait_for, write_file};
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, symlink};
@@ -73,13 +73,14 @@ impl Model {
         let applied = self.cluster.settled().commit();
         self.cluster.terminate(3);
         self.write(mib);
-        self.wait_for_compaction(applied + 5);
+        self.wait_for_compaction([1, 2], applied + 5);
     }
 
-    fn wait_for_compaction(&self, index: u64) {
+    fn wait_for_compaction(&self, nodes: [usize; 2], index: u64) {
         wait_for("shorter logs", || {
             let status = self.cluster.try_status()?;
-            (0..2).all(|node| status.0["nodes"][node]["status"]["log_first"].as_u64() > Some(index)).then_some(())
+            let first = |n: usize| status.0["nodes"][n - 1]["status"]["log_first"].as_u64();
+            nodes.into_iter().all(|n| first(n) > Some(index)).then_some(())
         });
     }
 
@@ -219,7 +220,7 @@ fn outside_the_logs_are_compacted_while_the_receiver_of_a_snapshot_hangs() {
     disks.sicken(3, Sickness::Hung, "ws", "/tables/2.new/");
     model.cluster.thaw(3);
     model.write(0..40);
-    model.wait_for_compaction(commit + 20);
+    model.wait_for_compaction([1, 2], commit + 20);
     model.wait_for_warning("MiB, no progress for");
     disks.cure(3);
     model.assert_caught_up(2);
@@ -273,6 +274,46 @@ fn outside_another_node_sends_the_snapshot_if_its_sender_dies() {
     model.cluster.wait_for_log(3, "caught up with the other nodes");
     model.cluster.start_node(1);
     model.assert_caught_up(2);
+}
+
+/// For all that n2 knows, n1 has returned from an old copy, and only the tables of n2 have the first values.
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_saves_the_tables_that_too_few_voters_have_had_before_a_snapshot_replaces_them() {
+    let mut model = Model::without_third(three(), 48);
+    let applied = model.cluster.run(["status", "-o", "json"]).document()["nodes"][0]["status"]["commit"].as_u64();
+    model.cluster.terminate(2);
+    model.cluster.start_node(3);
+    model.cluster.wait_for_log(3, "caught up with the other nodes");
+    model.cluster.run(["put", "later", "1", "--timeout", "60s"]).ok();
+    model.write(0..48);
+    model.wait_for_compaction([1, 3], applied.expect("n1 has answered") + 10);
+
+    // Otherwise n3 might still have a hash which shows that it has had the state of n2.
+    model.cluster.terminate(3);
+    model.cluster.start_node(3);
+
+    let folder = model.cluster.dir(2).join("replaced");
+    fs::create_dir_all(&folder).expect("writable");
+    write_file(folder.join("unfinished-tables"), "left by a crash");
+    let other = model.disks[1].path().join("other");
+    let free = u64::from(DISK_MIB) * MIB - bytes_in(model.disks[1].path());
+    write_file(&other, vec![1; (free - 30 * MIB) as usize]);
+    model.cluster.start_node(2);
+    model.cluster.wait_for_log(2, "MiB more must be free; this node stays behind");
+    model.cluster.terminate(2);
+    assert!(!model.cluster.log(2).contains("receiving a snapshot"));
+    assert_eq!(folder.read_dir().expect("the folder exists").count(), 0);
+
+    fs::remove_file(&other).expect("the file exists");
+    model.cluster.start_node(2);
+    model.cluster.settled();
+    let mut files = folder.read_dir().expect("the folder exists").map(|file| file.expect("readable").path());
+    let file = files.find(|path| path.extension().is_some_and(|it| it == "backup")).expect("the tables are saved");
+    model.cluster.wait_for_log(2, utf8(&file));
+    let backup = model.cluster.run(["backup", "verify", utf8(&file), "-o", "json"]).ok().document();
+    assert!(backup["records"].as_u64() >= Some(24 * VALUES_PER_MIB), "{backup}");
+    model.assert_has_all_data();
 }
 
 /// Starts n3 with its disk of 300 MiB filled to 70 %, where the snapshot fits only in place of its tables.

@@ -205,7 +205,7 @@ fn a_write_that_an_unnoticed_copy_lacks_is_saved_before_it_is_replaced() {
     roll_back(&mut cluster, &copy);
     fs::remove_dir_all(cluster.dir(2).join("tables")).expect("the directory exists");
     copy_folder(&tables, &cluster.dir(2).join("tables"));
-    fs::write(cluster.dir(2).join("sightings"), "").expect("writable");
+    fs::write(cluster.dir(2).join("sightings"), "0 0\n").expect("writable");
 
     [1, 3].into_iter().for_each(|n| cluster.start_node(n));
     cluster.run(["put", "stray", "written", "--timeout", "60s"]).ok();

@@ -6,6 +6,7 @@ pub mod age;
 pub mod archive;
 pub mod keeper;
 mod restore;
+pub(crate) mod saving;
 #[cfg(test)]
 mod tests;
 

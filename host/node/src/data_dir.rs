@@ -27,13 +27,13 @@
 //! DIR/superseded   exists while a promoted standby has the place of this node's cluster
 //! DIR/outdated-INDEX.backup
 //!                  the data that the node has given up for that of its cluster (`orders.rs`)
-//! DIR/replaced/    writes that a later leader has replaced in the log (`replaced_writes.rs`)
+//! DIR/replaced/    writes that the node has given up, and the cluster may lack (`replaced_writes.rs`)
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
 //! DIR/damaged.old/ the same, while they are deleted
 //! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
-//! DIR/sightings    how far the peers have been, which exposes their old copies (`sightings.rs`)
+//! DIR/sightings    how far the peers have been, in case one returns from an old copy (`sightings.rs`)
 //! DIR/repairs.toml when the tables were discarded because they had diverged (`repairs.rs`)
 //! DIR/engines/     engine components, `DIGEST.wasm`; `DIGEST.removed` has the index of the entry
 //!                  that has removed one

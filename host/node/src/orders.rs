@@ -4,20 +4,16 @@
 //! The order stays in the data directory until it is carried out, and every step can be repeated.
 //! An order that fails before it has changed the history is dropped, and the node runs as before.
 
-use crate::backup::{add_access, describe};
+use crate::backup::saving::Source;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::folder::DataFolder;
 use crate::data_dir::order;
 use crate::error::StartError;
-use crate::files;
 use crate::recovery::Recovery;
 use crate::recovery::replayed::ReplayedNode;
 use outboard_raft::{Membership, NodeId, Payload, Position};
-use outboard_state::backup::{self, Administration};
 use outboard_wal::{FileDisk, Inspection, IntactLog};
 use outboard_wire::standby::{HistoryOrder, Promotion, Rejoining};
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -96,33 +92,14 @@ fn promote(node: ReplayedNode, promotion: &Promotion) -> Result<(), StartError> 
 fn save_data(folder: &DataFolder) -> Result<(), StartError> {
     let machine = replay(folder)?.machine;
     let published = machine.publish();
-    let Some(mut info) = describe(folder.cluster, &published.state) else { return Ok(()) };
-    add_access(&mut info, &machine.control());
+    let (control, components) = (&machine.control(), machine.component_store());
+    let source = Source { cluster: folder.cluster, published: &published, control, components };
 
-    let path = folder.dir.join(format!("outdated-{}.backup", info.index));
-    let fresh = path.with_added_extension("new");
-    let write = || {
-        let component = machine.component_store().file(&info.engine.digest);
-        let component = component.ok_or_else(|| io::Error::other("the node does not have the engine"))?;
-        let administration = Administration::of(&published.state, published.view.clone());
-        let records = published.engine_records().map_err(io::Error::other)?;
-
-        let (mut file, mut written) = (File::create(&fresh)?, Ok(()));
-        let take = |piece: bytes::Bytes| {
-            written = file.write_all(&piece);
-            written.is_ok()
-        };
-        backup::write(&info, Some(administration), component, records, take).map_err(io::Error::other)?;
-        written?;
-
-        file.sync_all()?;
-        fs::rename(&fresh, &path)?;
-        files::sync_dir(&folder.dir)
-    };
-
-    let saved = write().inspect_err(|_| files::remove_leftover(&fresh));
-    saved.map_err(|source| StartError::Folder { path: path.clone(), source })?;
-    tracing::warn!(file = %path.display(), "saved the outdated data, which may have writes that the cluster lacks");
+    let path = folder.dir.join(format!("outdated-{}.backup", published.state.position.index.0));
+    let saved = source.save(&path.with_added_extension("new"), &path, |_| Ok(()));
+    if saved.map_err(|source| StartError::Folder { path: path.clone(), source })? {
+        tracing::warn!(file = %path.display(), "saved the outdated data, which may have writes that the cluster lacks");
+    }
     Ok(())
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod replayed;
 
 use crate::data_dir::folder::DataFolder;
 use crate::data_dir::replaced_writes::ReplacedWrites;
+use crate::data_dir::sightings;
 use crate::error::StartError;
 use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, START_TAIL_BYTES};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
@@ -43,6 +44,8 @@ pub(crate) struct Recovery<'a> {
     /// Data directory, for error messages.
     pub(crate) dir: &'a Path,
     pub(crate) replaced: ReplacedWrites,
+    /// The cluster may lack the writes after this index.
+    pub(crate) safe: Option<Index>,
     pub(crate) node: NodeId,
     pub(crate) cluster: u128,
     /// The founding nodes.
@@ -74,6 +77,7 @@ impl<'a> Recovery<'a> {
         Recovery {
             dir: &folder.dir,
             replaced: ReplacedWrites::in_dir(Some(&folder.dir)),
+            safe: sightings::load(&folder.dir, folder.incarnation).safe,
             node: folder.node,
             cluster: folder.cluster.0,
             members: folder.initial_members.clone(),
@@ -174,7 +178,6 @@ impl Recovery<'_> {
         if wal.position(applied.index) != Some(applied) {
             // A snapshot was installed, but the node crashed before the log was reset.
             tracing::info!(at = %applied, "the log restarts after the installed snapshot");
-            self.replaced.before_reset(wal, &machine.control().milestones).map_err(|error| self.wrong(error))?;
             wal.reset(applied).map_err(|error| self.wrong(error))?;
         }
         let tail = Tail::read(wal, applied.index).map_err(|error| self.wrong(error))?;

@@ -39,6 +39,7 @@
 
 use crate::assembly::Jobs;
 use crate::audit;
+use crate::backup::saving::save_tables;
 use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::fence;
@@ -510,6 +511,10 @@ impl EventLoop<'_> {
                 tokio::task::spawn_blocking(move || damaged_tables.delete());
             }
             OwnerAction::SaveSightings(sightings) => _ = self.sightings.send_replace(sightings),
+            OwnerAction::SaveTables { bytes, reserve } => {
+                let context = self.context.clone();
+                tokio::task::spawn_blocking(move || save_tables(&context, bytes, reserve));
+            }
             OwnerAction::End(ending) => return Some(LoopExit::of(ending, &self.context.dir)),
         }
         None

@@ -35,7 +35,7 @@ use outboard_state::component_store::ComponentStore;
 use outboard_state::control::{InitialMembers, Member};
 use outboard_state::conversion::scratch::Scratch;
 use outboard_state::{Halt, HaltKind, snapshot};
-use outboard_store::{Store, StoreError};
+use outboard_store::{Store, StoreError, View};
 use outboard_wal::{Disk, Inspection, LockedLog, Wal};
 use outboard_wire::Parts;
 use outboard_wire::audit::{Actor, ActorKind, Record};
@@ -131,7 +131,7 @@ impl Settings {
             cluster: 7,
             begun: false,
             call_wait: Duration::ZERO,
-            sightings: Sightings::new(),
+            sightings: Sightings::default(),
             dir: None,
             diverged: false,
             compare_pause: Duration::MAX,
@@ -185,6 +185,8 @@ pub struct FlushOutput {
     pub sightings: Option<Sightings>,
     /// The node asks for [`SteppedNode::persist`], which the owner may also call whenever it wants.
     pub wants_persist: bool,
+    /// The tables that a real node saves in a backup, because they are about to be replaced.
+    pub saved_tables: Option<Arc<dyn View>>,
     /// The node was asked to stop and has finished its work.
     pub stopped: bool,
     /// The node was removed from the cluster by this entry and has finished its work.
@@ -297,6 +299,7 @@ impl SteppedNode {
         let recovery = Recovery {
             dir: Path::new(&dir),
             replaced: ReplacedWrites::in_dir(settings.dir.as_deref()),
+            safe: settings.sightings.safe,
             node: settings.node,
             cluster: settings.cluster,
             members: initial_members,
@@ -622,6 +625,11 @@ impl SteppedNode {
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),
             Some(OwnerAction::ProbePeer(peer)) => output.probe = Some(peer),
             Some(OwnerAction::SaveSightings(sightings)) => output.sightings = Some(sightings),
+            Some(OwnerAction::SaveTables { .. }) => {
+                let published = self.published.get();
+                self.loop_sender.event(Event::TablesSaved(Some(published.state.position.index)));
+                output.saved_tables = Some(published.view);
+            }
             Some(OwnerAction::End(StopReason::Stopped)) => output.stopped = true,
             Some(OwnerAction::End(StopReason::Removed(at))) => output.removed_at = Some(at),
             Some(OwnerAction::End(StopReason::Diverged(found))) => output.diverged = Some(found),

@@ -60,6 +60,13 @@ pub enum OwnerAction {
     DeleteDamagedTables,
     /// Store these for the next start.
     SaveSightings(Sightings),
+    /// Save the tables in a file, and report `Event::TablesSaved`.
+    SaveTables {
+        /// About how large it will be.
+        bytes: u64,
+        /// How much of the disk must stay free, in bytes.
+        reserve: u64,
+    },
     /// End the node. No further actions follow.
     End(StopReason),
 }

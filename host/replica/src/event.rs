@@ -94,8 +94,8 @@ pub enum Event {
     DiskError(String),
     /// A part of the log is damaged. All entries after `upto` are intact.
     LogDamaged { what: String, upto: Index },
-    /// The writes of `AppendJob::KeepWrites` are durable outside the log.
-    WritesKept,
+    /// `OwnerAction::SaveTables` is done with the tables as of this entry, or has failed.
+    TablesSaved(Option<Index>),
     /// The tables are damaged, as this text says.
     TablesDamaged(String),
     /// The content worker has hashed a slice of the tables.

@@ -4,11 +4,9 @@ use crate::event::Event;
 use crate::proposer::Proposer;
 use crate::reply::{ClientId, ReplyHandle};
 use outboard_raft::{Entry, Index, LogRequest, Persist, Position, SnapshotMeta};
-use outboard_state::control::Milestones;
 use outboard_state::dry_run::DryRun;
 use outboard_wire::changes::{Change, ChangeFilter};
 use outboard_wire::invocation::OwnedInvocation;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -32,19 +30,20 @@ pub enum AppendJob {
         /// When the loss was noticed, in milliseconds since 1970.
         at_ms: u64,
     },
-    /// Save the writes among these entries outside the log, and report `Event::WritesKept`.
-    KeepWrites(RangeInclusive<Index>),
     /// Check this segment, which may be damaged.
     CheckSegment(u32),
     /// A snapshot is about to be installed. Make all waiting batches durable first, because the
     /// tables must never be ahead of the log's term and vote.
-    BeforeInstall(SnapshotMeta),
+    BeforeInstall {
+        /// Describes the snapshot.
+        meta: SnapshotMeta,
+        /// The snapshot may lack the writes after this index, so save them outside the log.
+        safe: Index,
+    },
     /// A snapshot was installed: restart the log after it, then send this event.
     Reset {
         /// The last entry that the snapshot contains.
         base: Position,
-        /// Those of the snapshot. They show which entries of the log it lacks.
-        milestones: Arc<Milestones>,
         /// The event for the core.
         then: Box<Event>,
     },

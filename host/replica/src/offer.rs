@@ -43,7 +43,7 @@ pub enum OfferAnswer {
     DeleteSetAside,
     /// Decline it, while the node restarts to set its tables aside.
     SetTablesAside,
-    /// Decline it, because another one is being installed.
+    /// Decline it, because the node may not replace its tables now.
     Busy,
     /// Decline it, because the sender's log has all that this node lacks.
     NotNeeded,

@@ -24,7 +24,7 @@ pub struct CoreSettings {
     pub is_superseded: bool,
     /// How long the node waits before it stands for election: [`CALL_WAIT`], or zero at its first start.
     pub call_wait: Duration,
-    /// What earlier runs have seen of the peers.
+    /// What earlier runs have seen of the peers, and which entries were safe.
     pub sightings: Sightings,
     /// When a write is acknowledged.
     pub durability: Durability,

@@ -44,6 +44,13 @@ impl<'a> Reader<'a> {
         Ok((entry.map_err(|what| self.damaged(location, what))?, bytes))
     }
 
+    /// Reads the entries after an index, also past a damaged one. There are none if the first is not in the log.
+    pub(crate) fn entries_after(mut self, after: Index) -> impl Iterator<Item = Result<Entry, WalError>> {
+        let catalog = self.catalog;
+        let indexes = (after.next().0..).map(Index).take_while(|index| catalog.mark(*index).is_some());
+        indexes.map(move |index| self.entry(index).map(|(entry, _)| entry))
+    }
+
     /// Returns the location and the header of an entry of the catalog.
     pub(crate) fn find(&mut self, index: Index) -> Result<(Location, EntryHeader), WalError> {
         let mark = self.catalog.mark(index).expect("the catalog knows every entry in the log");

@@ -180,10 +180,7 @@ impl IntactLog {
 
     /// Reads the entries after an index. There are none if the first is not in the log.
     pub fn entries_after(&self, after: Index) -> impl Iterator<Item = Result<Entry, WalError>> {
-        let catalog = &self.replayed.catalog;
-        let mut reader = Reader::new(&self.replayed.segments, catalog, self.segments.disk.as_ref());
-        let indexes = (after.next().0..).map(Index).take_while(|index| catalog.mark(*index).is_some());
-        indexes.map(move |index| reader.entry(index).map(|(entry, _)| entry))
+        Reader::new(&self.replayed.segments, &self.replayed.catalog, self.segments.disk.as_ref()).entries_after(after)
     }
 
     /// Returns the last membership in the entries after index `after`.

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use outboard_raft::{HardState, Index, Position};
+use outboard_raft::{Entry, HardState, Index, Position};
 
 use crate::catalog::Catalog;
 use crate::data_loss::{DataLoss, LossRecord};
@@ -85,6 +85,13 @@ impl DamagedLog {
             last: catalog.last(),
             hard_state: catalog.hard_state,
         })
+    }
+
+    /// Reads the entries after an index. There are none if the first is not in [`DamagedLog::tail`].
+    pub fn entries_after(&self, after: Index) -> impl Iterator<Item = Result<Entry, WalError>> {
+        let tail = self.salvage.proven_tail();
+        let reader = tail.map(|tail| Reader::new(&tail.segments, &tail.catalog, self.segments.disk.as_ref()));
+        reader.into_iter().flat_map(move |reader| reader.entries_after(after))
     }
 
     /// Returns the newest readable hard state. If [`DamagedLog::tail`] returns `None`, a newer one

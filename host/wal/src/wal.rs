@@ -157,6 +157,11 @@ impl Wal {
         self.run_or_halt(|wal| wal.try_read(from, to, bytes_max))
     }
 
+    /// Reads the entries after an index. There are none if the first is not in the log.
+    pub fn entries_after(&self, after: Index) -> impl Iterator<Item = Result<Entry, WalError>> {
+        self.reader().entries_after(after)
+    }
+
     /// Frees the segments that hold only entries up to `upto`, and sets the base to `upto`. If
     /// there is no such segment, it does nothing and the base stays as it is. Otherwise, the change
     /// and everything appended before it are durable on return.

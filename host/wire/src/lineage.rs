@@ -25,8 +25,8 @@ impl From<EntryId> for outboard_raft::Position {
     }
 }
 
-/// The first entry of a term, or its first command. A history forks only with a new leader, but both
-/// sides may give that leader the same term. Their first commands still differ, at least in their time.
+/// The first entry of a term, or its first command. A copy of a disk forks the history with a new leader, but
+/// both sides may give that leader the same term. Their first commands still differ, at least in their time.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Milestone {
     /// The index of the entry.
@@ -37,9 +37,15 @@ pub struct Milestone {
     pub command: Option<u64>,
 }
 
-/// The last entry that each node was seen to have applied, by the number of the node. A node that lacks
-/// its entry later is an old copy.
-pub type Sightings = BTreeMap<u64, EntryId>;
+/// How far a node has seen the others get.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+pub struct Sightings {
+    /// The last entry that each node has applied, by the number of the node. A node that lacks its entry
+    /// later is an old copy.
+    pub applied: BTreeMap<u64, EntryId>,
+    /// Up to this index, no old copy can destroy this node's entries.
+    pub safe: Option<outboard_raft::Index>,
+}
 
 /// The end of a node's log, committed or not.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

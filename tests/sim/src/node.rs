@@ -131,7 +131,7 @@ impl SimNode {
             epoch: 0,
             begun: false,
             last_loss: 0,
-            sightings: Sightings::new(),
+            sightings: Sightings::default(),
             was_copy: false,
             had_read_lease: false,
             lease_reads: 0,

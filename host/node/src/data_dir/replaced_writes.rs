@@ -1,20 +1,19 @@
-//! The folder `replaced`, with the writes that a later leader has replaced in this node's log.
+//! The folder `replaced`, with the writes that this node has given up and that the cluster may lack.
 //!
 //! Raft replaces only entries that were never committed, provided that no disk forgets anything. An old
-//! copy of a node does forget, and if it elects a leader unnoticed, this log may be the only place that
-//! still has an acknowledged write. Nobody can tell the two cases apart, so a node keeps such writes always.
-//! They are replaced by other entries, by a snapshot, or in a repair: if both leaders have had the same
-//! term, the node takes its entries for those of the cluster, applies them, and diverges.
+//! copy of a node does forget, and if it leads or votes unnoticed, this node may be the only one that
+//! still has an acknowledged write. Nobody can tell the two cases apart, so a node always keeps the writes
+//! that other entries replace. `replica/src/core/duties/rescue.rs` decides which it keeps before a snapshot
+//! or a repair.
 //!
-//! Each file is named `FIRST-LAST-TERM.jsonl` after the entries, and has a line for each write among them.
+//! A file `FIRST-LAST-TERM.jsonl` has a line for each write among these entries. `INDEX.backup` has the tables.
 //!
-//! Invariant: the file is durable before the log changes.
+//! Invariant: the file is durable before the log or the tables change.
 
 use crate::clock::rfc3339;
 use crate::files::{remove_leftover, sync_dir};
 use data_encoding::BASE64;
-use outboard_raft::{Entry, Index, Payload};
-use outboard_state::control::Milestones;
+use outboard_raft::{Entry, Index, Payload, Position};
 use outboard_wal::{Wal, WalError};
 use outboard_wire::Blob;
 use outboard_wire::command::TimestampedCommand;
@@ -23,20 +22,19 @@ use outboard_wire::invocation::Invocation;
 use serde::{Serialize, Serializer};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "replaced";
 const FRESH: &str = "unfinished";
-const EXTENSION: &str = "jsonl";
+const FRESH_TABLES: &str = "unfinished-tables";
+const WRITES: &str = "jsonl";
+const TABLES: &str = "backup";
 /// A file is deleted once the later ones have this size together, in bytes.
 const LATER_BYTES_MAX: u64 = 64 << 20;
 /// The least that a file counts for, in bytes. It limits the number of files.
 const FILE_BYTES_MIN: u64 = 64 << 10;
 /// The most that it counts for, so that a single large file does not displace all others.
 const FILE_BYTES_MAX: u64 = LATER_BYTES_MAX / 4;
-/// How much of the log is in memory at a time, in bytes. A single entry may be larger.
-const READ_BYTES: usize = 1 << 20;
 
 /// Where a node keeps the writes that are replaced. A simulated node may have no such place.
 #[derive(Clone)]
@@ -49,87 +47,91 @@ impl ReplacedWrites {
 
     /// Keeps the writes that appending these entries removes. Returns what to tell the operator.
     #[inline]
-    pub(crate) fn before_append(&self, wal: &mut Wal, entries: &[Entry]) -> Result<Option<String>, WalError> {
-        let Some(first) = entries.first() else { return Ok(None) };
+    pub(crate) fn before_append(&self, wal: &Wal, entries: &[Entry]) -> Result<Option<String>, WalError> {
+        let Some(first) = entries.first().filter(|first| first.index <= wal.last().index) else { return Ok(None) };
         let same = entries.iter().take_while(|entry| wal.position(entry.index) == Some(entry.position())).count();
-        self.keep(wal, Index(first.index.0 + same as u64)..=wal.last().index)
+        let after = Index(first.index.0 + same as u64 - 1);
+        self.keep(after, wal.last(), wal.entries_after(after))
     }
 
-    /// Like [`ReplacedWrites::before_append`], for the writes that a snapshot with these milestones lacks.
-    pub(crate) fn before_reset(&self, wal: &mut Wal, milestones: &Milestones) -> Result<Option<String>, WalError> {
-        let mut index = wal.base().index.next();
-        while let Some(position) = wal.position(index) {
-            let is_replaced = milestones.contradict(position, || Ok(wal.read(index, index, 0)?.remove(0)));
-            // A damaged part of the log is often the reason for the snapshot.
-            if !matches!(is_replaced, Err(WalError::Corrupt { .. })) && is_replaced? {
-                break;
-            }
-            index = index.next();
-        }
-        self.keep(wal, index..=wal.last().index)
-    }
-
-    /// Keeps the writes among these entries, as far as the log has them.
-    pub(crate) fn keep(&self, wal: &mut Wal, entries: RangeInclusive<Index>) -> Result<Option<String>, WalError> {
-        let (first, last) = (wal.base().index.next().max(*entries.start()), wal.last().index.min(*entries.end()));
-        let Some(folder) = self.0.as_deref().filter(|_| first <= last) else { return Ok(None) };
-        let term = wal.position(last).expect("the log has its entries").term;
-        let path = folder.join(format!("{}-{}-{}.{EXTENSION}", first.0, last.0, term.0));
+    /// Keeps the writes among the entries of a log from after an index to its end.
+    pub(crate) fn keep(
+        &self,
+        after: Index,
+        last: Position,
+        entries: impl Iterator<Item = Result<Entry, WalError>>,
+    ) -> Result<Option<String>, WalError> {
+        let Some(folder) = self.0.as_deref().filter(|_| after < last.index) else { return Ok(None) };
+        let path = folder.join(format!("{}-{}-{}.{WRITES}", after.next().0, last.index.0, last.term.0));
         let fresh = folder.join(FRESH);
-        let count = write(wal, first..=last, &fresh, &path).inspect_err(|_| remove_leftover(&fresh))?;
-        if count == 0 {
-            return Ok(None);
-        }
-
-        prune(folder, &path).unwrap_or_else(|error| tracing::warn!(%error, "cannot delete old replaced writes"));
-        let text = format!(
-            "saved the writes that this node's log gives up ({count}) in {}; the cluster has all acknowledged writes, \
-             unless a node has returned from an old copy",
-            path.display()
-        );
-        tracing::warn!("{text}");
-        Ok(Some(text))
+        let count = write(entries, &fresh, &path).inspect_err(|_| remove_leftover(&fresh))?;
+        Ok((count > 0).then(|| on_saved(folder, &path, &format!("the writes that this node's log gives up ({count})"))))
     }
 }
 
+/// Keeps the tables as of an entry. `save` gets the names of a temporary file and of the final one, and returns
+/// whether there is any data.
+pub(crate) fn keep_tables(
+    dir: &Path,
+    index: Index,
+    save: impl FnOnce(&Path, &Path) -> io::Result<bool>,
+) -> io::Result<Option<String>> {
+    let folder = dir.join(FOLDER);
+    let path = folder.join(format!("{}.{TABLES}", index.0));
+    let is_saved = create_folder(&folder).and_then(|()| save(&folder.join(FRESH_TABLES), &path));
+    let is_saved = is_saved.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
+    Ok(is_saved.then(|| on_saved(&folder, &path, "the tables that this node gives up")))
+}
+
+/// Deletes what an earlier run has left of a file.
+pub(crate) fn remove_unfinished(dir: &Path) {
+    let paths = [FRESH, FRESH_TABLES].map(|name| dir.join(FOLDER).join(name));
+    paths.iter().filter(|path| path.exists()).for_each(|path| remove_leftover(path));
+}
+
+fn create_folder(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    sync_dir(&folder.join(".."))
+}
+
+/// Deletes old files, and returns what to tell the operator about the new one.
+fn on_saved(folder: &Path, path: &Path, what: &str) -> String {
+    prune(folder, path).unwrap_or_else(|error| tracing::warn!(%error, "cannot delete old replaced writes"));
+    let text = format!(
+        "saved {what} in {}; the cluster has all acknowledged writes, unless a node has returned from an old copy",
+        path.display()
+    );
+    tracing::warn!("{text}");
+    text
+}
+
 /// Saves the writes among these entries, and returns their number. Without any, it changes no file.
-fn write(wal: &mut Wal, entries: RangeInclusive<Index>, fresh: &Path, path: &Path) -> Result<u64, WalError> {
+fn write(entries: impl Iterator<Item = Result<Entry, WalError>>, fresh: &Path, path: &Path) -> Result<u64, WalError> {
     let failed = |source| WalError::of_io("write", path.display().to_string(), source);
     let folder = path.parent().expect("the file is in a folder");
-    let create = || {
-        fs::create_dir_all(folder)?;
-        sync_dir(&folder.join(".."))?;
-        File::create(fresh).map(BufWriter::new)
-    };
+    let create = || create_folder(folder).and_then(|()| File::create(fresh)).map(BufWriter::new);
 
-    let (mut file, mut count, (mut next, last)) = (None, 0, entries.into_inner());
-    let mut is_damaged = false;
-    while next <= last {
-        let entries = match wal.read(next, if is_damaged { next } else { last }, READ_BYTES) {
-            Err(error @ WalError::Corrupt { .. }) => {
-                // The rest is read entry by entry, and only the damaged ones are left out.
-                if std::mem::replace(&mut is_damaged, true) {
-                    next = next.next();
-                } else {
-                    tracing::error!(%error, "cannot save all writes that the log gives up");
-                }
-                continue;
+    let (mut file, mut count, mut is_damaged) = (None, 0, false);
+    for entry in entries {
+        // A damaged part of the log is often the reason for a snapshot.
+        if let Err(error @ WalError::Corrupt { .. }) = &entry {
+            if !std::mem::replace(&mut is_damaged, true) {
+                tracing::error!(%error, "cannot save all writes that the log gives up");
             }
-            read => read?,
-        };
-        for entry in entries {
-            next = entry.index.next();
-            let Payload::Command(bytes) = &entry.payload else { continue };
-            let Ok(stamped) = TimestampedCommand::decode(bytes) else { continue };
-            let Some(line) = Line::of(&entry, &stamped) else { continue };
-
-            let file = match &mut file {
-                Some(file) => file,
-                None => file.insert(create().map_err(failed)?),
-            };
-            line.write(file).map_err(failed)?;
-            count += 1;
+            continue;
         }
+
+        let entry = entry?;
+        let Payload::Command(bytes) = &entry.payload else { continue };
+        let Ok(stamped) = TimestampedCommand::decode(bytes) else { continue };
+        let Some(line) = Line::of(&entry, &stamped) else { continue };
+
+        let file = match &mut file {
+            Some(file) => file,
+            None => file.insert(create().map_err(failed)?),
+        };
+        line.write(file).map_err(failed)?;
+        count += 1;
     }
 
     let finish = |file: BufWriter<File>| {
@@ -146,7 +148,7 @@ fn prune(folder: &Path, newest: &Path) -> io::Result<()> {
     let mut files = Vec::new();
     for file in fs::read_dir(folder)? {
         let (path, metadata) = file.and_then(|file| Ok((file.path(), file.metadata()?)))?;
-        if path.extension().is_some_and(|extension| extension == EXTENSION) {
+        if path.extension().is_some_and(|extension| extension == WRITES || extension == TABLES) {
             files.push((path == newest, metadata.modified()?, metadata.len(), path));
         }
     }

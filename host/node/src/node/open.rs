@@ -6,6 +6,7 @@ use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::{DiskLayout, NodeDisk};
 use crate::data_dir::folder::{DataFolder, IDENTITY};
 use crate::data_dir::incoming::Incoming;
+use crate::data_dir::replaced_writes;
 use crate::data_dir::{last_voters, private_folder, read_lease, repairs};
 use crate::error::StartError;
 use crate::recovery::{RecoveredNode, Recovery, migration, raft_config};
@@ -77,6 +78,7 @@ impl NodeParts {
         let segment_bytes = settings.log.segment_bytes.min(layout.log_segment);
         // The lock of the log keeps other processes away from the tables, too.
         let log = recovery.log(log_files(folder), outboard_wal::Options { segment_bytes, sync: true })?;
+        replaced_writes::remove_unfinished(dir);
         let damaged_tables = DamagedTables::in_dir(dir);
         let table_damage = damaged_tables.set_aside()?;
         recovery.tables_removed |= table_damage.is_some();

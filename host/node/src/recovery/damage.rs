@@ -39,6 +39,10 @@ impl Recovery<'_> {
         // The new log lacks the entries before `applied`, so these must be durable in the tables.
         store.persist().map_err(|error| StartError::store(error, self.dir))?;
         let LogAssessment { hard_state, lost, last_durable } = assessment;
+        if let Some((tail, safe)) = tail.zip(self.safe).filter(|_| lost || self.lacks_tables(machine)) {
+            let after = safe.max(tail.after.index);
+            self.replaced.keep(after, tail.last, damaged.entries_after(after)).map_err(|error| self.wrong(error))?;
+        }
         let mended = damaged.repair(applied, hard_state, self.loss_name, lost, last_durable);
         let (wal, recovered) = mended.map_err(|error| self.wrong(error))?;
         if !lost {
@@ -50,6 +54,9 @@ impl Recovery<'_> {
     /// Replaces an intact log by an empty one, because its tables were discarded. The node has lost
     /// its entries, but still knows its last vote.
     pub(super) fn discard_log(&self, log: IntactLog) -> Result<(Wal, Recovered), StartError> {
+        let after = self.safe.unwrap_or(log.last().index).max(log.base().index);
+        self.replaced.keep(after, log.last(), log.entries_after(after)).map_err(|error| self.wrong(error))?;
+
         let tail = IntactTail { after: log.base(), last: log.last(), hard_state: log.hard_state() };
         let LogAssessment { last_durable, .. } = assess(Position::ZERO, Some(tail), log.hard_state(), log.data_loss());
         log.discard_entries(self.loss_name, last_durable).map_err(|error| self.wrong(error))

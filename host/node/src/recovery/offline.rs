@@ -177,7 +177,7 @@ fn electors(reports: &[FolderReport], membership: &Membership) -> BTreeSet<NodeI
     let survivors = || reports.iter().map(|report| &report.survivor);
     let are_all_here = membership.electorate().iter().all(|voter| survivors().any(|it| it.node == *voter));
     let is_copy = |survivor: &Survivor| {
-        let mut seen = reports.iter().filter_map(|report| report.sightings.get(&survivor.node.0));
+        let mut seen = reports.iter().filter_map(|report| report.sightings.applied.get(&survivor.node.0));
         seen.any(|entry| !survivor.last.up_to_date_with((*entry).into()))
     };
     survivors().filter(|survivor| are_all_here || !is_copy(survivor)).map(|survivor| survivor.node).collect()

@@ -84,8 +84,7 @@ impl AppendWorker {
         match job {
             AppendJob::Persist(Persist { id, hard_state, entries, then_send }) => {
                 if hard_state.is_some() || !entries.is_empty() {
-                    let kept = self.replaced.before_append(&mut self.wal, &entries)?;
-                    self.announce(kept);
+                    self.announce(self.replaced.before_append(&self.wal, &entries)?);
                     self.wal.append(hard_state.as_ref(), &entries)?;
                     self.unsynced = true;
                 }
@@ -107,22 +106,16 @@ impl AppendWorker {
                 self.loop_sender.send(LoopMessage::LostEntries(reason));
                 Ok(())
             }
-            AppendJob::KeepWrites(entries) => {
-                let kept = self.replaced.keep(&mut self.wal, entries)?;
-                self.announce(kept);
-                self.loop_sender.event(Event::WritesKept);
-                Ok(())
-            }
             AppendJob::CheckSegment(segment) => self.check(segment).map(drop),
-            AppendJob::BeforeInstall(meta) => {
+            AppendJob::BeforeInstall { meta, safe } => {
                 self.flush()?;
+                let after = safe.max(self.wal.base().index);
+                self.announce(self.replaced.keep(after, self.wal.last(), self.wal.entries_after(after))?);
                 self.loop_sender.send(LoopMessage::Install(meta));
                 Ok(())
             }
-            AppendJob::Reset { base, milestones, then } => {
+            AppendJob::Reset { base, then } => {
                 self.flush()?;
-                let kept = self.replaced.before_reset(&mut self.wal, &milestones)?;
-                self.announce(kept);
                 self.wal.reset(base)?;
                 self.loop_sender.event(*then);
                 Ok(())
@@ -300,7 +293,7 @@ mod tests {
     async fn a_snapshot_is_installed_only_after_earlier_log_writes_are_durable() {
         let disk = MemDisk::new();
         let meta = SnapshotMeta { position: Position::new(9, 1), membership: Membership::default() };
-        let jobs = || vec![batch(1), AppendJob::BeforeInstall(meta.clone())];
+        let jobs = || vec![batch(1), AppendJob::BeforeInstall { meta: meta.clone(), safe: Index(0) }];
         let loop_sender = messages_after(&disk, jobs(), false).await;
         assert!(matches!(loop_sender[..2], [LoopMessage::Event(Event::Persisted(_)), LoopMessage::Install(_)]));
         let loop_sender = messages_after(&MemDisk::new(), jobs(), true).await;

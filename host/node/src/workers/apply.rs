@@ -234,10 +234,10 @@ impl ApplyWorker {
         }
         self.changes.add(applied.index.0, None);
         let report = self.report(applied);
-        let (base, milestones) = (meta.position, self.machine.control().milestones.clone());
+        let base = meta.position;
         let then = Box::new(Event::SnapshotInstalled { meta, report });
         // An error means that the node is stopping.
-        self.log.send(AppendJob::Reset { base, milestones, then }).ok();
+        self.log.send(AppendJob::Reset { base, then }).ok();
         Ok(())
     }
 }

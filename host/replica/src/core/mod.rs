@@ -174,7 +174,7 @@ impl Core {
                 out.extend(duties.log.on_damaged(what, upto).then_some(Action::PersistTables));
                 upkeep::compact_log(node, duties, out);
             }
-            Event::WritesKept => duties.state_check.on_writes_kept(),
+            Event::TablesSaved(upto) => duties.rescue.on_tables_saved(node, upto),
             Event::TablesDamaged(what) => {
                 shutdown::remedy(server, handlers, duties.state_check.on_tables_damaged(&server.node, what), out)
             }
@@ -195,6 +195,7 @@ impl Core {
                 duties.snapshots.on_installed(node, meta.position, duties.observations.peers_applied());
                 node.raft.on_snapshot_installed(&meta);
                 duties.state_check.on_replaced();
+                duties.rescue.on_safe(node, meta.position.index);
                 self.on_applied(report, out);
                 self.duties.state_check.content.on_replaced(meta.position.index, self.server.node.control.copied_from);
             }
@@ -263,7 +264,8 @@ impl Core {
     /// Continues everything that the latest events may have made possible.
     fn advance(&mut self, out: &mut Vec<Action>) {
         let node = &mut self.server.node;
-        if let Some((from, term, meta)) = self.duties.snapshots.submit(&node.raft) {
+        let may_replace = || self.duties.rescue.releases_tables(node, &self.duties.disks, out);
+        if let Some((from, term, meta)) = self.duties.snapshots.submit(&node.raft, may_replace) {
             node.raft.on_snapshot_received(from, term, meta);
         }
         if node.is_leader() {
@@ -348,7 +350,7 @@ impl Core {
         }
         if let Some(meta) = ready.install {
             duties.snapshots.on_installing();
-            out.push(Action::Log(AppendJob::BeforeInstall(meta)));
+            out.push(Action::Log(AppendJob::BeforeInstall { meta, safe: duties.rescue.safe() }));
         }
         if let Some(at) = ready.removed {
             server.node.lifecycle.on_removed(at, server.node.now);
@@ -368,7 +370,8 @@ impl Core {
         let is_pulse = self.ticks.is_multiple_of(STATE_HASH_TICKS);
         self.ticks = self.ticks.wrapping_add(1);
         let Core { server, duties, handlers, elections, .. } = self;
-        if duties.lineage.on_tick(&server.node, is_pulse, out) {
+        duties.rescue.on_safe(&server.node, duties.state_check.safe_up_to(&server.node));
+        if duties.lineage.on_tick(&server.node, duties.rescue.safe(), is_pulse, out) {
             elections.reset_delay();
         }
         upkeep::check_lineage(server, handlers, duties, out);
@@ -397,7 +400,8 @@ impl Core {
             upkeep::on_pulse(server, handlers, duties, out);
             self.send_readiness(out);
         }
-        let remedy = self.duties.state_check.maybe_discard_state(&self.server.node, out);
+        let (node, Duties { state_check, rescue, disks, .. }) = (&self.server.node, &mut self.duties);
+        let remedy = state_check.maybe_discard_state(node, || rescue.releases_tables(node, disks, out));
         shutdown::remedy(&mut self.server, &mut self.handlers, remedy, out);
     }
 
@@ -502,7 +506,6 @@ impl Core {
         out.push(node.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(node.format_levels.own_program()) });
         duties.lineage.send_report(node, peer, out);
-        duties.state_check.on_peer_up(node);
         // The peer's program may have arrived before this node could answer.
         duties.limits.send_capacity(node, peer, out);
     }

@@ -125,7 +125,7 @@ pub(super) fn run_housekeeping(
 /// Drops the entries that neither this node nor another one needs.
 pub(super) fn compact_log(node: &mut NodeState, duties: &mut Duties, out: &mut Vec<Action>) {
     let is_witness_awaited = duties.state_check.keeps_log_for_witness(&duties.disks);
-    if let Some(upto) = duties.log.compact(node, &duties.disks, is_witness_awaited) {
+    if let Some(upto) = duties.log.compact(node, &duties.disks, is_witness_awaited, duties.rescue.holds_log(node)) {
         node.raft.compact(upto);
         out.push(Action::Log(AppendJob::Compact(upto)));
     }
@@ -140,7 +140,8 @@ pub(super) fn answer_offer(
 ) {
     let Offer { from, term, .. } = offer;
     let must_wait = duties.state_check.is_isolated() || !duties.lineage.may_follow(&server.node, from);
-    let answer = duties.snapshots.on_offer(&server.node, offer, must_wait);
+    let may_replace = || duties.rescue.releases_tables(&server.node, &duties.disks, out);
+    let answer = duties.snapshots.on_offer(&server.node, offer, must_wait, may_replace);
     if answer == OfferAnswer::NotNeeded {
         // Raft answers a snapshot without news with the end of its committed log.
         let empty = SnapshotMeta { position: Position::ZERO, membership: Membership::default() };

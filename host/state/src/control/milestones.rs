@@ -4,7 +4,7 @@
 //! The record is not part of the hash chain. A backup does not have it.
 
 use super::{HEAD, decode_record, encode_record, put_record};
-use outboard_raft::{Entry, Payload, Position};
+use outboard_raft::{Entry, Payload};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::lineage::Milestone;
 use serde::{Deserialize, Serialize};
@@ -24,15 +24,6 @@ impl Milestones {
     pub fn at(&self, index: u64) -> Option<Milestone> {
         let count = self.0.partition_point(|milestone| milestone.index <= index);
         count.checked_sub(1).map(|last| self.0[last])
-    }
-
-    /// Whether the milestones show that their history has another entry in this place. They read the entry
-    /// only if its term does not tell.
-    pub fn contradict<E>(&self, at: Position, read: impl FnOnce() -> Result<Entry, E>) -> Result<bool, E> {
-        let Some(milestone) = self.at(at.index.0) else { return Ok(false) };
-        let is_other_term = milestone.term != at.term.0;
-        let knows_command = milestone.index == at.index.0 || milestone.command.is_none();
-        Ok(is_other_term || knows_command && hash_of_command(&read()?) != milestone.command)
     }
 
     /// Whether this entry is the first command since a term has begun without one.

@@ -156,6 +156,17 @@ impl StateHashes {
         differs_at.map(|differs_at| Difference { with: node, equal_at: *equal_at, differs_at })
     }
 
+    /// The last index at which a majority of these voters and one more have had this node's state. One or
+    /// two voters must all have had it.
+    pub fn safe_up_to(&self, own: NodeId, voters: &BTreeSet<NodeId>) -> Option<u64> {
+        let newest = self.recent.back().map_or(0, |hash| hash.index);
+        let equal_at =
+            |voter: &NodeId| if *voter == own { newest } else { self.peers.get(voter).map_or(0, |peer| peer.equal_at) };
+        let mut indexes: Vec<u64> = voters.iter().map(equal_at).collect();
+        indexes.sort_unstable();
+        indexes.into_iter().rev().take(voters.len() / 2 + 2).next_back()
+    }
+
     /// Whether the last message of a peer had this hash.
     pub fn has_reported(&self, node: NodeId, hash: StateHash) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.reported.contains(&hash))
@@ -231,6 +242,15 @@ impl StateHashes {
         reported
     }
 
+    /// The same, and the last one that each peer has had too. A peer that lags has reached none of the others.
+    pub fn with_last_equal(&self) -> Vec<StateHash> {
+        let mut reported = self.for_peers();
+        for peer in self.peers.values() {
+            reported.extend(self.at(peer.equal_at).filter(|hash| !reported.contains(hash)));
+        }
+        reported
+    }
+
     /// Hashes at `after`, at `before`, and at evenly distributed indexes between them, followed by
     /// those for all peers.
     fn between(&self, after: u64, before: u64) -> Vec<StateHash> {
@@ -298,6 +318,24 @@ mod tests {
         assert_eq!(one.assess(RIGHT, &voters()), Comparison::Equal);
         assert_eq!(other.assess(DIVERGED, &voters()), Comparison::Equal);
         assert_eq!(other.peers[&RIGHT].equal_at, 4_864, "the last multiple of 256 that both nodes have");
+    }
+
+    #[test]
+    fn a_node_that_lags_far_learns_how_far_enough_voters_have_had_its_state() {
+        let (slow_id, voters) = (NodeId(3), voters().voters);
+        let mut slow = hashes(1..=100_100, None);
+        for (id, safe) in [(1, 0), (2, 100_096)] {
+            let mut fast = hashes(1..=300_000, None);
+            fast.on_peer(slow_id, slow.with_last_equal(), None);
+            slow.on_peer(NodeId(id), fast.with_last_equal(), None);
+            assert_eq!(slow.safe_up_to(slow_id, &voters), Some(safe));
+        }
+
+        let of = |ids: &[u64]| slow.safe_up_to(slow_id, &ids.iter().copied().map(NodeId).collect());
+        assert_eq!(
+            [of(&[]), of(&[3]), of(&[1, 3]), of(&[1, 2, 3, 4, 5])],
+            [None, Some(100_100), Some(100_096), Some(0)]
+        );
     }
 
     #[test]

@@ -49,7 +49,7 @@ fn the_replaced_writes_are_saved_whole_and_nothing_else_is() {
     let replaced = ReplacedWrites::in_dir(Some(dir.path()));
     let context = Context { database: 3, ..Context::default() }.word(Sender::default());
     let commands = vec![words(&[&context, b"LPUSH", b"jobs", b"\xff\x00"]), words(&[b"SET", b"", b"\0\0\0"])];
-    let mut wal = log(vec![
+    let wal = log(vec![
         Command::Engine(words(&[b"SET", b"stays", b"1"])),
         Command::Engine(words(&[b"SET", "Žluť".as_bytes(), b"two\n\"lines\""])),
         Command::Transaction { commands, watcher: None, id: None, owner: Owner::Node(1) },
@@ -57,11 +57,11 @@ fn the_replaced_writes_are_saved_whole_and_nothing_else_is() {
     ]);
 
     for entries in [&[][..], &[entry(5, 2)], &[entry(4, 2)], &[entry(3, 1), entry(4, 2)]] {
-        assert_eq!(replaced.before_append(&mut wal, entries).expect("writable"), None);
+        assert_eq!(replaced.before_append(&wal, entries).expect("writable"), None);
     }
     assert!(!dir.path().join(FOLDER).exists());
 
-    let text = replaced.before_append(&mut wal, &[entry(2, 2)]).expect("writable").expect("there are writes");
+    let text = replaced.before_append(&wal, &[entry(2, 2)]).expect("writable").expect("there are writes");
     assert_eq!(names(dir.path()), ["2-4-1.jsonl"]);
     assert!(text.contains("(2)") && text.contains("replaced/2-4-1.jsonl"), "{text}");
     assert_eq!(fs::read_to_string(dir.path().join("replaced/2-4-1.jsonl")).expect("written"), FIXTURE);
@@ -71,7 +71,7 @@ fn the_replaced_writes_are_saved_whole_and_nothing_else_is() {
 fn a_damaged_entry_costs_no_other_one() {
     let (dir, disk) = (tempfile::tempdir().expect("a directory"), MemDisk::new());
     let keys = [&b"first"[..], b"second", b"third"];
-    let mut wal = log_on(&disk, keys.map(|key| Command::Engine(words(&[b"DEL", key]))).into());
+    let wal = log_on(&disk, keys.map(|key| Command::Engine(words(&[b"DEL", key]))).into());
     for name in disk.list().expect("memory") {
         let file = disk.open(&name).expect("memory");
         let mut bytes = vec![0; file.size().expect("memory").min(4_096) as usize];
@@ -81,7 +81,7 @@ fn a_damaged_entry_costs_no_other_one() {
         }
     }
 
-    ReplacedWrites::in_dir(Some(dir.path())).before_append(&mut wal, &[entry(1, 2)]).expect("writable");
+    ReplacedWrites::in_dir(Some(dir.path())).before_append(&wal, &[entry(1, 2)]).expect("writable");
     let text = fs::read_to_string(dir.path().join("replaced/1-3-1.jsonl")).expect("written");
     assert_eq!(["first", "econd", "third"].map(|key| text.contains(key)), [true, false, true]);
 }
@@ -90,8 +90,8 @@ fn a_damaged_entry_costs_no_other_one() {
 fn a_file_that_cannot_be_written_is_an_error_with_its_name() {
     let dir = tempfile::tempdir().expect("a directory");
     fs::write(dir.path().join(FOLDER), "").expect("writable");
-    let mut wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
-    let error = ReplacedWrites::in_dir(Some(dir.path())).before_append(&mut wal, &[entry(1, 2)]).expect_err("a file");
+    let wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
+    let error = ReplacedWrites::in_dir(Some(dir.path())).before_append(&wal, &[entry(1, 2)]).expect_err("a file");
     assert!(error.to_string().contains("replaced/1-1-1.jsonl"), "{error}");
 }
 
@@ -109,7 +109,7 @@ fn a_file_stays_until_enough_later_ones_exist() {
         file.set_len(bytes).and_then(|()| file.set_modified(later(seconds))).expect("writable");
     }
 
-    let mut wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
-    ReplacedWrites::in_dir(Some(dir.path())).keep(&mut wal, Index(0)..=Index(9)).expect("writable");
+    let wal = log(vec![Command::Engine(words(&[b"DEL", b"key"]))]);
+    ReplacedWrites::in_dir(Some(dir.path())).before_append(&wal, &[entry(1, 2)]).expect("writable");
     assert_eq!(names(dir.path()), [&["1-1-1.jsonl"][..], &LARGE, &["notes"]].concat());
 }

@@ -111,7 +111,7 @@ impl Transfer<'_> {
                 None
             }
             OfferAnswer::SetTablesAside => Some("it is replacing its tables".to_owned()),
-            OfferAnswer::Busy => Some("it is replacing its tables, or may have another history".to_owned()),
+            OfferAnswer::Busy => Some("it is saving or replacing its tables, or may have another history".to_owned()),
             OfferAnswer::NotNeeded => Some("it needs only the log".to_owned()),
             OfferAnswer::NoRoom(bytes) => Some(format!("it needs {} MiB more free space", bytes.div_ceil(1 << 20))),
         };

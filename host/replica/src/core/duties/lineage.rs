@@ -25,7 +25,7 @@ use crate::core::node::NodeState;
 use crate::settings::CoreSettings;
 use doubt::Doubt;
 use evidence::Evidence;
-use outboard_raft::{Envelope, Message, NodeId, Position};
+use outboard_raft::{Envelope, Index, Message, NodeId, Position};
 use outboard_wire::level::Feature;
 use outboard_wire::lineage::{Comparison, LineageReport};
 use outboard_wire::peer::PeerMessage;
@@ -154,7 +154,8 @@ impl Lineage {
     }
 
     /// Returns whether a wait before an election ends with this tick.
-    pub(crate) fn on_tick(&mut self, node: &NodeState, is_pulse: bool, out: &mut Vec<Action>) -> bool {
+    pub(crate) fn on_tick(&mut self, node: &NodeState, safe: Index, is_pulse: bool, out: &mut Vec<Action>) -> bool {
+        self.evidence.on_safe(node, safe);
         self.evidence.on_tick(node, is_pulse, out);
         self.compare_again(node, out);
         self.doubt.on_tick(node)

@@ -169,8 +169,14 @@ impl LogRetention {
         upto.max(damaged)
     }
 
-    /// Returns the last of the entries that no node and no archive needs.
-    pub(crate) fn compact(&mut self, node: &NodeState, disks: &Disks, is_witness_awaited: bool) -> Option<Index> {
+    /// Returns the last of the entries that no node and no archive needs. Those after `safe` stay if they fit.
+    pub(crate) fn compact(
+        &mut self,
+        node: &NodeState,
+        disks: &Disks,
+        is_witness_awaited: bool,
+        safe: Option<Index>,
+    ) -> Option<Index> {
         let is_new = node.uptime_us() < LEARNING_US;
         let may_be_held = is_new && self.was_long_at_start && self.room_bytes > 0;
         if self.damage().is_none() && (may_be_held || is_witness_awaited) {
@@ -192,7 +198,7 @@ impl LogRetention {
         }
         let archives = || node.control.archives.slots().filter_map(|slot| Some((slot, Index(slot.report.stored?))));
         let fits = |index: &Index| self.kept_after(node, *index).is_some_and(|bytes| bounds.fits_archive(bytes));
-        let after = archives().map(|(_, index)| index).filter(fits).chain(held.after).min();
+        let after = archives().map(|(_, index)| index).chain(safe).filter(fits).chain(held.after).min();
         let upto = self.droppable(after).filter(|upto| *upto > base)?;
         for (slot, _) in archives().filter(|(_, index)| (base..upto).contains(index)) {
             tracing::warn!(

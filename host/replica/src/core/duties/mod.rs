@@ -14,6 +14,7 @@
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
 //! | `standbys` | measures how far the standbys lag, and takes the orders that promote them |
 //! | `lineage` | keeps an old copy of this node from leading a second cluster |
+//! | `rescue` | decides which writes this node saves before its data is replaced |
 //! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
 //! | `health` | keeps members with sick disks from stopping the others |
 //! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
@@ -42,6 +43,7 @@ pub(crate) mod listeners;
 mod log_holds;
 pub(crate) mod log_retention;
 pub(crate) mod observations;
+mod rescue;
 pub(crate) mod returns;
 pub(crate) mod snapshots;
 pub(crate) mod standbys;
@@ -68,6 +70,7 @@ use outboard_raft::{Index, NodeId};
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
+use rescue::Rescue;
 use returns::DueReturns;
 use snapshots::Snapshots;
 use standbys::Standbys;
@@ -86,6 +89,7 @@ pub(crate) struct Duties {
     pub(crate) subscribers: Absences,
     pub(crate) standbys: Standbys,
     pub(crate) lineage: Lineage,
+    pub(crate) rescue: Rescue,
     pub(crate) succession: Succession,
     pub(crate) listeners: Announcements,
     pub(crate) health: Health,
@@ -110,6 +114,7 @@ impl Duties {
             subscribers: Absences::default(),
             standbys: Standbys::new(machine.applied_state().time_ms),
             lineage: Lineage::new(settings),
+            rescue: Rescue::new(node, settings.sightings.safe),
             succession: Succession::default(),
             listeners: Announcements::default(),
             health: Health::default(),

@@ -34,12 +34,20 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(crate) fn on_offer(&mut self, node: &NodeState, mut offer: Offer, must_wait: bool) -> OfferAnswer {
+    pub(crate) fn on_offer(
+        &mut self,
+        node: &NodeState,
+        mut offer: Offer,
+        must_wait: bool,
+        may_replace: impl FnOnce() -> bool,
+    ) -> OfferAnswer {
         let commit = node.raft.commit();
         let answer = if !matches!(self.installation, Installation::None) || must_wait {
             OfferAnswer::Busy
         } else if commit > Index(0) && commit.0 >= offer.cluster.map_or(offer.index.0, |cluster| cluster.log_base) {
             OfferAnswer::NotNeeded
+        } else if !may_replace() {
+            OfferAnswer::Busy
         } else {
             offer.cluster.take_if(|_| offer.term < node.raft.term());
             // Empty tables would be created again.
@@ -63,10 +71,14 @@ impl Snapshots {
 
     /// Returns a staged snapshot for Raft, with its sender. One from an earlier leader counts as
     /// that of the current leader: it contains only committed entries, which all later leaders have.
-    pub(crate) fn submit(&mut self, raft: &Raft) -> Option<(NodeId, Term, SnapshotMeta)> {
+    pub(crate) fn submit(
+        &mut self,
+        raft: &Raft,
+        may_replace: impl FnOnce() -> bool,
+    ) -> Option<(NodeId, Term, SnapshotMeta)> {
         let Installation::Staged { from, term, meta } = &self.installation else { return None };
         let sender = if *term < raft.term() { raft.leader()? } else { *from };
-        let submitted = (sender, raft.term().max(*term), meta.clone());
+        let submitted = may_replace().then(|| (sender, raft.term().max(*term), meta.clone()))?;
         self.installation = Installation::Submitted(meta.position);
         Some(submitted)
     }

@@ -18,7 +18,7 @@ use super::disks::Disks;
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
 use crate::event::Now;
-use crate::jobs::{AppendJob, ApplyJob};
+use crate::jobs::ApplyJob;
 use crate::settings::CoreSettings;
 use outboard_raft::{Index, NodeId};
 use outboard_state::control::content::HashedSlice;
@@ -57,17 +57,6 @@ pub(crate) struct StateCheck {
     undecided_since: Option<Now>,
     /// The repairs before this run of the node, oldest first. A repair ends a run.
     repairs: Vec<Repair>,
-    /// The end of the log when a peer last connected. Later entries are certainly those of the cluster.
-    last_at_contact: Index,
-    rescue: Rescue,
-}
-
-/// How far a diverged node is with saving the writes that the cluster may lack.
-#[derive(Copy, Clone, Eq, PartialEq)]
-enum Rescue {
-    NotBegun,
-    Running,
-    Done,
 }
 
 /// What the core has to do because this node's state is wrong.
@@ -102,13 +91,7 @@ impl StateCheck {
             isolated: None,
             undecided_since: None,
             repairs: settings.repairs.clone(),
-            last_at_contact: Index(0),
-            rescue: Rescue::NotBegun,
         }
-    }
-
-    pub(crate) fn on_peer_up(&mut self, node: &NodeState) {
-        self.last_at_contact = node.raft.last().index;
     }
 
     pub(crate) fn on_applied(&mut self, hashes: &[StateHash]) {
@@ -151,13 +134,24 @@ impl StateCheck {
         self.repairs.clone()
     }
 
+    /// The last entry that the cluster keeps even if a voter returns from an old copy, as far as the hashes
+    /// show. No write depends on a node that does not vote.
+    pub(crate) fn safe_up_to(&self, node: &NodeState) -> Index {
+        let (own, membership) = (node.raft.id(), node.raft.membership());
+        if !membership.electorate().contains(&own) {
+            return node.raft.applied();
+        }
+        let safe = [&membership.voters, &membership.outgoing].map(|voters| self.hashes.safe_up_to(own, voters));
+        Index(safe.into_iter().flatten().min().unwrap_or_default())
+    }
+
     pub(crate) fn hashes_for_status(&self) -> Vec<StateHash> {
         self.hashes.for_status()
     }
 
     /// Sends hashes of this node's state to all peers.
     pub(crate) fn send_state_hashes(&self, node: &NodeState, out: &mut Vec<Action>) {
-        let message = self.state_report(node, self.hashes.for_peers());
+        let message = self.state_report(node, self.hashes.with_last_equal());
         out.extend(node.peers().into_iter().map(|to| Action::SendPeer { to, message: message.clone() }));
     }
 
@@ -311,7 +305,11 @@ impl StateCheck {
     /// Decides when an isolated node ends: once another node leads and the first entry that differs
     /// is found, or after `ISOLATION_US`. A node that the operator stops must not restart.
     #[must_use]
-    pub(crate) fn maybe_discard_state(&mut self, node: &NodeState, out: &mut Vec<Action>) -> Option<Remedy> {
+    pub(crate) fn maybe_discard_state(
+        &mut self,
+        node: &NodeState,
+        may_discard: impl FnOnce() -> bool,
+    ) -> Option<Remedy> {
         let (since, cause) = self.isolated.clone()?;
         let is_late = node.now.mono_us - since.mono_us >= ISOLATION_US;
         if node.is_leader() || node.lifecycle.is_stopping() || node.raft.leader().is_none() && !is_late {
@@ -328,13 +326,10 @@ impl StateCheck {
                 if let Some(found) = found {
                     self.divergence = Some(describe(node, found, DivergenceStage::Isolated));
                 }
-                if !self.has_rescued_writes(out) {
-                    return None;
-                }
                 (with, "hash chain")
             }
         };
-        let found = self.divergence.clone()?;
+        let found = self.divergence.clone().filter(|_| may_discard())?;
         tracing::error!(
             differs,
             first = found.first_entry(),
@@ -344,22 +339,6 @@ impl StateCheck {
             "this node has diverged from the majority: discarding the tables and fetching a snapshot"
         );
         Some(Remedy::End(StopReason::Diverged(found)))
-    }
-
-    /// The states may differ because the logs do: with the vote of an old copy, a leader may have written
-    /// other entries in the same term. The repair empties the log, so it waits until they are saved.
-    fn has_rescued_writes(&mut self, out: &mut Vec<Action>) -> bool {
-        let equal_at = self.divergence.as_ref().map_or(0, |found| found.equal_at);
-        let entries = Index(equal_at).next()..=self.last_at_contact;
-        if self.rescue == Rescue::NotBegun && !entries.is_empty() {
-            self.rescue = Rescue::Running;
-            out.push(Action::Log(AppendJob::KeepWrites(entries)));
-        }
-        self.rescue != Rescue::Running
-    }
-
-    pub(crate) fn on_writes_kept(&mut self) {
-        self.rescue = Rescue::Done;
     }
 
     /// Whether to keep entries that could be dropped, because no state has a majority. A node that

@@ -7,7 +7,7 @@ use outboard_node::{Halt, HaltKind};
 use outboard_raft::{Config, NodeId, Payload, RoleKind};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_sim::store::SimStore;
-use outboard_store::Store;
+use outboard_store::{Store, View};
 use outboard_wal::MemDisk;
 use outboard_wire::access::{AccessCommand, Enrolled, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
 use outboard_wire::client::{AdminRequest, Consistency, Owner, Request, RequestBody, Response, UpdateRequest};
@@ -75,6 +75,8 @@ pub(crate) struct GrowingCluster {
     pub(crate) diverged: BTreeSet<u64>,
     /// Whether a node restarts between the installation of a snapshot and the reset of its log.
     pub(crate) restarts_after_snapshot: bool,
+    /// The tables that nodes have saved before they were replaced.
+    saved_tables: Vec<(u64, Arc<dyn View>)>,
     /// Has a folder for the real files of each node.
     folder: TempDir,
 }
@@ -106,6 +108,7 @@ impl GrowingCluster {
             may_diverge: BTreeSet::new(),
             diverged: BTreeSet::new(),
             restarts_after_snapshot: false,
+            saved_tables: Vec::new(),
             folder: tempfile::tempdir().expect("a directory"),
         };
         cluster.start(1);
@@ -143,7 +146,7 @@ impl GrowingCluster {
         let empty = || Disks {
             log: MemDisk::new(),
             tables: tables(),
-            sightings: Sightings::new(),
+            sightings: Sightings::default(),
             begun: false,
             lacks_tables: false,
         };
@@ -188,6 +191,15 @@ impl GrowingCluster {
         texts.any(|text| text.contains(&format!(r#"{{"utf8":"{word}"}}"#)))
     }
 
+    /// Whether a node has saved tables that have a key with this word.
+    pub(crate) fn has_saved_tables(&self, id: u64, word: &str) -> bool {
+        let mut saved = self.saved_tables.iter().filter(|(node, _)| *node == id);
+        saved.any(|(_, tables)| {
+            let mut records = tables.clone().records().map(|record| record.expect("readable"));
+            records.any(|(_, key, _)| key.windows(word.len()).any(|part| part == word.as_bytes()))
+        })
+    }
+
     /// Returns a copy of the disks of a node.
     pub(crate) fn copy(&self, id: u64) -> Disks {
         let disks = &self.disks[&id];
@@ -206,6 +218,14 @@ impl GrowingCluster {
         self.have_led.remove(&id);
         self.disks.insert(id, copy);
         self.start(id);
+    }
+
+    /// Returns a node from a snapshot with its memory. That is the node of a twin, a cluster which has had the
+    /// same history and has stood still since.
+    pub(crate) fn restore_with_memory(&mut self, id: u64, twin: &mut GrowingCluster) {
+        self.stop(id);
+        self.disks.extend(twin.disks.remove_entry(&id));
+        self.running.extend(twin.running.remove_entry(&id));
     }
 
     /// Suspends the process of a node, which notices nothing of that.
@@ -323,6 +343,8 @@ impl GrowingCluster {
         if node.raft().role() == RoleKind::Leader {
             self.have_led.insert(id);
         }
+        let has_saved_tables = output.saved_tables.is_some();
+        self.saved_tables.extend(output.saved_tables.map(|tables| (id, tables)));
         if let Some(found) = output.diverged {
             assert!(self.may_diverge.contains(&id), "n{id} discards its tables: {found:?}");
             self.diverged.insert(id);
@@ -340,7 +362,7 @@ impl GrowingCluster {
             return true;
         }
 
-        let has_work = node.has_log_work() || node.has_table_work() || node.has_queries();
+        let has_work = has_saved_tables || node.has_log_work() || node.has_table_work() || node.has_queries();
         if node.has_log_work() {
             node.log_begin().and_then(|()| node.log_end()).expect("nothing fails");
         }
@@ -438,6 +460,12 @@ impl GrowingCluster {
     fn request(&mut self, id: u64, body: RequestBody) -> Waiting {
         let (now, request) = (self.now(), Request { timeout_ms: 5_000, body });
         self.running.get_mut(&id).expect("the node runs").on_request(Owner::Client("admin".into()), request, now)
+    }
+
+    /// Sends a command, and lets no time pass.
+    pub(crate) fn send(&mut self, id: u64, arguments: &[&str]) {
+        self.request(id, command(arguments));
+        self.settle();
     }
 
     /// Sends a request and waits for its response.

@@ -14,6 +14,8 @@ use std::ops::Range;
 const ELECTION_TICKS: u64 = 300;
 /// Long enough for a report to arrive and be saved.
 const REPORT_TICKS: u64 = 45;
+/// For how long the nodes keep their logs after a voter has left.
+const HOLD_TICKS: u64 = 100;
 
 /// A cluster whose nodes are all down, except for those laggards that were only cut off.
 struct Outage {
@@ -80,6 +82,13 @@ impl Outage {
     }
 }
 
+/// Writes until the running nodes have dropped all earlier entries, if they keep no log.
+fn compact(cluster: &mut GrowingCluster, through: u64) {
+    cluster.persists_always = true;
+    (0..8).for_each(|_| cluster.set(through, "long", &"x".repeat(2_000)));
+    cluster.pass_ticks(HOLD_TICKS + REPORT_TICKS);
+}
+
 fn return_before_the_holders(seed: u64) {
     let random = &mut Random::new(seed);
     let mut outage = Outage::new(random, true, 0..3);
@@ -128,9 +137,11 @@ fn return_unnoticed(seed: u64) {
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 enum Fate {
     InLog,
+    InTables,
+    SavedWithTables,
     SavedBeforeEntries,
     SavedBeforeSnapshot,
-    SavedAtStart,
+    SavedBeforeCrash,
     SavedBeforeRepair,
 }
 
@@ -138,7 +149,7 @@ enum Fate {
 fn return_unnoticed_by_all(seed: u64) -> Vec<Fate> {
     let random = &mut Random::new(seed);
     let mut outage = Outage::new(random, false, 0..1);
-    let replacement = *random.pick(&[Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedAtStart]);
+    let replacement = *random.pick(&[Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedBeforeCrash]);
     let compacts = replacement != Fate::SavedBeforeEntries;
     if compacts {
         outage.cluster.log_keep_bytes = 0;
@@ -153,12 +164,10 @@ fn return_unnoticed_by_all(seed: u64) -> Vec<Fate> {
         (0..=random.below(5)).for_each(|_| cluster.set(copy, "stray", "1"));
     }
     if compacts {
-        cluster.persists_always = true;
-        (0..8).for_each(|_| cluster.set(copy, "long", &"x".repeat(2_000)));
-        cluster.pass_ticks(REPORT_TICKS);
+        compact(&mut cluster, copy);
     }
 
-    cluster.restarts_after_snapshot = replacement == Fate::SavedAtStart;
+    cluster.restarts_after_snapshot = replacement == Fate::SavedBeforeCrash;
     cluster.may_diverge.extend(&holders);
     holders.iter().for_each(|id| cluster.start(*id));
     cluster.pass_ticks(ELECTION_TICKS);
@@ -166,34 +175,111 @@ fn return_unnoticed_by_all(seed: u64) -> Vec<Fate> {
         if cluster.log_has(id, b"later") {
             return Fate::InLog;
         }
+        if cluster.has_saved_tables(id, "later") {
+            return Fate::SavedWithTables;
+        }
         assert!(cluster.has_saved(id, "later"), "seed {seed}: n{id} has destroyed the write");
         if cluster.diverged.contains(&id) { Fate::SavedBeforeRepair } else { replacement }
     };
     holders.into_iter().map(fate).collect()
 }
 
+/// A cluster whose leader is n1, and whose last voters have been away for a while. Returns the other followers.
+fn before_a_snapshot_of_the_leader(random: &mut Random) -> (GrowingCluster, Vec<u64>) {
+    let mut cluster = GrowingCluster::keeping(0);
+    let voters = *random.pick(&[3, 3, 5]);
+    cluster.grow(voters as usize - 1, NodeRole::Voter);
+    cluster.persists_always = false;
+    (0..random.below(5)).for_each(|_| cluster.set(1, "filler", "1"));
+    cluster.pass_ticks(random.below(REPORT_TICKS));
+
+    cluster.cut_off.extend(voters / 2 + 2..=voters);
+    (0..random.below(3)).for_each(|_| cluster.set(1, "filler", "2"));
+    cluster.pass_ticks(60);
+    (cluster, (2..=voters / 2 + 1).collect())
+}
+
+/// The leader goes on in its old term, so its new entries look like those that it has forgotten.
+fn return_with_memory(seed: u64) -> Vec<Fate> {
+    let (mut twin, _) = before_a_snapshot_of_the_leader(&mut Random::new(seed));
+    let random = &mut Random::new(seed);
+    let (mut cluster, holders) = before_a_snapshot_of_the_leader(random);
+    let term = cluster.node(1).raft().term();
+    (0..random.below(3)).for_each(|_| cluster.set(1, "filler", "3"));
+    cluster.set(1, "later", "1");
+    match random.below(3) {
+        0 => compact(&mut cluster, 1),
+        ticks => cluster.pass_ticks((ticks - 1) * REPORT_TICKS),
+    }
+
+    holders.iter().for_each(|id| cluster.kill(*id));
+    cluster.restore_with_memory(1, &mut twin);
+    (0..random.below(20)).for_each(|_| cluster.send(1, &["SET", "early", "1"]));
+    cluster.cut_off.clear();
+    (0..16).for_each(|_| cluster.set(1, "stray", "1"));
+    assert_eq!(cluster.node(1).raft().term(), term, "seed {seed}");
+    if random.percent(70) {
+        compact(&mut cluster, 1);
+    }
+
+    // A holder may restart again after it has heard how far the others are.
+    cluster.may_diverge.extend(&holders);
+    if random.percent(50) {
+        cluster.loses = |message| matches!(message, PeerMessage::Raft(_));
+        holders.iter().for_each(|id| cluster.start(*id));
+        cluster.pass_ticks(2 * REPORT_TICKS);
+        holders.iter().for_each(|id| cluster.kill(*id));
+        cluster.loses = |_| false;
+    }
+    holders.iter().for_each(|id| cluster.start(*id));
+    cluster.pass_ticks(ELECTION_TICKS);
+
+    let fate = |id| {
+        if cluster.has_saved(id, "later") {
+            return if cluster.diverged.contains(&id) { Fate::SavedBeforeRepair } else { Fate::SavedBeforeSnapshot };
+        }
+        if cluster.has_saved_tables(id, "later") {
+            return Fate::SavedWithTables;
+        }
+        // Voters that have got a snapshot from the leader are no witnesses, so an operator has to decide.
+        let value = cluster.read_locally(id, "later");
+        assert_eq!(value, reply("$1\r\n1\r\n"), "seed {seed}: n{id} has destroyed the write");
+        assert!(cluster.node(id).status().diverged.is_some(), "seed {seed}: n{id}");
+        Fate::InTables
+    };
+    holders.into_iter().map(fate).collect()
+}
+
 #[test]
-fn a_voter_saves_the_writes_that_it_gives_up_for_those_of_an_unnoticed_copy() {
-    let fates: BTreeSet<Fate> = (0..24).flat_map(return_unnoticed_by_all).collect();
-    let saved = [Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedAtStart, Fate::SavedBeforeRepair];
+fn a_leader_that_returns_with_its_memory_destroys_no_write() {
+    let fates: BTreeSet<Fate> = (0..24).flat_map(return_with_memory).collect();
+    let saved = [Fate::SavedWithTables, Fate::SavedBeforeSnapshot, Fate::SavedBeforeRepair];
     assert!(fates.is_superset(&saved.into()), "{fates:?}");
 }
 
 #[test]
-fn a_voter_that_has_only_lagged_saves_nothing_before_a_snapshot() {
+fn a_voter_saves_the_writes_that_it_gives_up_for_those_of_an_unnoticed_copy() {
+    let fates: BTreeSet<Fate> = (0..24).flat_map(return_unnoticed_by_all).collect();
+    let saved = [Fate::SavedBeforeEntries, Fate::SavedBeforeSnapshot, Fate::SavedBeforeCrash, Fate::SavedBeforeRepair];
+    assert!(fates.is_superset(&saved.into()), "{fates:?}");
+}
+
+#[test]
+fn a_voter_does_not_save_the_writes_that_all_voters_have_had() {
     let mut cluster = GrowingCluster::keeping(0);
     cluster.grow(2, NodeRole::Voter);
     cluster.persists_always = false;
-    cluster.set(1, "committed", "1");
+    cluster.set(1, "everywhere", "1");
+    cluster.pass_ticks(REPORT_TICKS);
+    cluster.set(1, "recent", "1");
     cluster.kill(1);
 
-    cluster.persists_always = true;
-    (0..8).for_each(|_| cluster.set(2, "long", &"x".repeat(2_000)));
-    cluster.pass_ticks(REPORT_TICKS);
+    compact(&mut cluster, 2);
     cluster.start(1);
-    assert!(cluster.log_has(1, b"committed"));
+    assert!(cluster.log_has(1, b"everywhere"));
     cluster.until_equal_states();
-    assert!(!cluster.log_has(1, b"committed") && !cluster.has_saved(1, "committed"));
+    assert!(!cluster.log_has(1, b"everywhere") && !cluster.has_saved(1, "everywhere"));
+    assert!(cluster.has_saved(1, "recent") && !cluster.has_saved_tables(1, "everywhere"));
 }
 
 #[test]
@@ -219,6 +305,7 @@ fn slow_no_write_is_overwritten_with_many_seeds() {
         return_with_a_holder(seed);
         return_unnoticed(seed);
         return_unnoticed_by_all(seed + 12);
+        return_with_memory(seed + 12);
     }
 }
 

@@ -19,6 +19,8 @@ const PAUSE_US_MAX: u64 = 64_000_000;
 pub(super) struct Evidence {
     sightings: Sightings,
     is_saved: bool,
+    /// The safe index as of the last saving.
+    saved_safe: Option<Index>,
     /// The voters without a connection, as of the last tick.
     absent: BTreeSet<NodeId>,
     /// What this node had applied when it last asked for durable tables.
@@ -31,6 +33,7 @@ pub(super) struct Evidence {
 impl Evidence {
     pub(super) fn new(sightings: Sightings) -> Evidence {
         Evidence {
+            saved_safe: sightings.safe,
             sightings,
             is_saved: true,
             absent: BTreeSet::new(),
@@ -41,21 +44,32 @@ impl Evidence {
     }
 
     pub(super) fn sighting(&self, peer: NodeId) -> Option<EntryId> {
-        self.sightings.get(&peer.0).copied()
+        self.sightings.applied.get(&peer.0).copied()
     }
 
     pub(super) fn on_applied_by(&mut self, peer: NodeId, entry: EntryId) {
         // After a recovery or a fork, the history may go on with only one of the two numbers higher.
         let known = self.sighting(peer).unwrap_or_default();
         if entry.index > known.index || entry.term > known.term {
-            self.sightings.insert(peer.0, entry);
+            self.sightings.applied.insert(peer.0, entry);
+            self.is_saved = false;
+        }
+    }
+
+    /// The only voter never needs the index, so it does not write the file for it.
+    pub(super) fn on_safe(&mut self, node: &NodeState, safe: Index) {
+        if self.sightings.safe.replace(safe) != Some(safe) && !node.is_only_voter() {
             self.is_saved = false;
         }
     }
 
     pub(super) fn on_tick(&mut self, node: &NodeState, is_pulse: bool, out: &mut Vec<Action>) {
-        if is_pulse && !std::mem::replace(&mut self.is_saved, true) {
-            self.sightings.retain(|peer, _| !node.control.directory.is_removed(NodeId(*peer)));
+        // With an index before its log, the node would save its tables after a restart.
+        let base = Some(node.raft.base().index);
+        let is_urgent = self.saved_safe < base && base <= self.sightings.safe;
+        if (is_pulse || is_urgent) && !std::mem::replace(&mut self.is_saved, true) {
+            self.saved_safe = self.sightings.safe;
+            self.sightings.applied.retain(|peer, _| !node.control.directory.is_removed(NodeId(*peer)));
             out.push(Action::Owner(OwnerAction::SaveSightings(self.sightings.clone())));
         }
 
